@@ -48,6 +48,9 @@ type Worker struct {
 	Failing []string `json:"failing_functions"`
 	// HeldSlots is how many Slots get no task of some function for up to 10 s, because its tasks keep failing there.
 	HeldSlots int `json:"held_slots"`
+	// Recent says how the worker does with up to 20 of its functions: the worst first, then the busiest. It leaves out
+	// those without recent tasks or trouble. Balancers before 0.11.0 don't set it.
+	Recent []WorkerFigures `json:"recent"`
 }
 
 // Assignment is a task that a worker holds.
@@ -104,6 +107,8 @@ type Function struct {
 	Limits  *FunctionLimits `json:"limits"`
 	Keys    int64           `json:"keys"`
 	Limited int64           `json:"limited"`
+	// Calls has the outcomes of its submitted tasks. Balancers before 0.11.0 don't set it.
+	Calls CallRates `json:"calls"`
 }
 
 // Latency summarizes Count durations; it is zero if there were none. The quantiles may be
@@ -175,6 +180,9 @@ func workerOf(w *pb.Worker) Worker {
 			Cancelled: r.GetCancelled(), Percent: r.GetProgressPercent(), Message: r.GetProgressMessage(),
 		})
 	}
+	for _, figures := range w.GetRecent() {
+		to.Recent = append(to.Recent, workerFiguresOf(figures))
+	}
 	return to
 }
 
@@ -189,7 +197,7 @@ func functionOf(f *pb.Function) Function {
 		SubmittedRate: f.GetSubmittedPerSecond(), FinishedRate: f.GetFinishedPerSecond(), Submitted: f.GetSubmitted(),
 		Succeeded: f.GetSucceeded(), Failed: f.GetFailed(), Cancelled: f.GetCancelled(), Expired: f.GetExpired(),
 		Retried: f.GetRetried(), Lost: f.GetLost(), Paused: f.GetPaused(),
-		Limits: limits, Keys: f.GetKeys(), Limited: f.GetLimited(),
+		Limits: limits, Keys: f.GetKeys(), Limited: f.GetLimited(), Calls: callRatesOf(f.GetCalls()),
 		DispatchLatency: latencyOf(f.GetDispatchLatency()), RunTime: latencyOf(f.GetRunTime()),
 	}
 }

@@ -41,6 +41,7 @@ type TaskBackend interface {
 type AdminBackend interface {
 	Operator
 	Limiter
+	Pools
 }
 
 // Submitter holds the actions on tasks whose client waits for them.
@@ -118,6 +119,12 @@ type Limiter interface {
 	FunctionLimits(name string) (l task.FunctionLimits, inFile bool)
 	SetFunctionLimits(ctx context.Context, name string, l task.FunctionLimits) error
 	Keys(function, prefix string, limit int) (keys []dispatch.KeyInfo, total int)
+}
+
+// Pools shows how the calls and workers of functions are doing; see dispatch.Dispatcher.
+type Pools interface {
+	Pool(function string, limit int) dispatch.Pool
+	PoolProblems() (all []dispatch.PoolProblem, more bool)
 }
 
 // Operator exposes administrative actions.

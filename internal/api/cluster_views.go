@@ -23,6 +23,11 @@ var (
 	keysCall      = clusterCall[*pb.ListKeysRequest, *pb.ListKeysResponse]{"ListKeys", (*Admin).ownKeys}
 	textPeersCall = clusterCall[*pb.ListTextPeersRequest, *pb.ListTextPeersResponse]{"ListTextPeers", (*Admin).ownTextPeers}
 	drainCall     = clusterCall[*pb.DrainWorkerRequest, *pb.DrainWorkerResponse]{"DrainWorker", (*Admin).drainHere}
+
+	poolCall         = clusterCall[*pb.GetPoolRequest, *pb.GetPoolResponse]{"GetPool", (*Admin).ownPool}
+	poolProblemsCall = clusterCall[*pb.ListPoolProblemsRequest, *pb.ListPoolProblemsResponse]{
+		"ListPoolProblems", (*Admin).ownPoolProblems,
+	}
 )
 
 // serveOthers answers the calls that other balancers pass on.
@@ -32,6 +37,8 @@ func (s *Admin) serveOthers() {
 		keysCall.serve(s)
 		textPeersCall.serve(s)
 		drainCall.serve(s)
+		poolCall.serve(s)
+		poolProblemsCall.serve(s)
 	}
 }
 

@@ -34,7 +34,7 @@ func (s *Server) newConsole() *console.Console {
 	return console.New(o)
 }
 
-// maxCharted is how many functions have charts. Each takes up to 25 KB.
+// maxCharted is how many functions have charts. Each takes up to 30 KB.
 const maxCharted = 1000
 
 // sample returns the present numbers for the console's charts.
@@ -60,7 +60,7 @@ func (s *Server) sample() console.Sample {
 		}
 		r := &sample.Functions[i]
 		r.Submitted, r.Finished, r.Failed, r.Expired, r.Retried = 0, 0, 0, 0, 0
-		r.RevivedFailed, r.RevivedExpired = 0, 0
+		r.RevivedFailed, r.RevivedExpired, r.Calls = 0, 0, console.CallCounts{}
 		addTotals(r, &m)
 	}
 	return sample
@@ -74,6 +74,10 @@ func addTotals(r *console.Reading, m *dispatch.Measure) {
 	r.Failed += failed
 	r.Expired += expired
 	r.Retried += t.Retried
+	r.Calls.Failed += t.FailedCalls
+	r.Calls.Expired += t.ExpiredCalls
+	r.Calls.WithError += t.Calls[dispatch.CallRejected] + t.Calls[dispatch.CallFailed] +
+		t.Calls[dispatch.CallTimedOut] + t.Calls[dispatch.CallNotStarted]
 	r.RevivedFailed += t.RevivedFailed
 	r.RevivedExpired += t.RevivedExpired
 }

@@ -24,6 +24,142 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+// Concern is why a worker stands out from its pool. If several apply, the highest number counts.
+type Concern int32
+
+const (
+	// It does not stand out.
+	Concern_CONCERN_UNSPECIFIED Concern = 0
+	// Its tasks take at least 2.5 times as long as those of the median worker.
+	Concern_CONCERN_SLOW Concern = 1
+	// It has at least three errors, and a far larger share of them than the median worker.
+	Concern_CONCERN_ERRORS Concern = 2
+	// A handler of the function holds a slot a second after its attempt has ended.
+	Concern_CONCERN_STUCK Concern = 3
+	// See Worker.failing_functions.
+	Concern_CONCERN_FAILING Concern = 4
+)
+
+// Enum value maps for Concern.
+var (
+	Concern_name = map[int32]string{
+		0: "CONCERN_UNSPECIFIED",
+		1: "CONCERN_SLOW",
+		2: "CONCERN_ERRORS",
+		3: "CONCERN_STUCK",
+		4: "CONCERN_FAILING",
+	}
+	Concern_value = map[string]int32{
+		"CONCERN_UNSPECIFIED": 0,
+		"CONCERN_SLOW":        1,
+		"CONCERN_ERRORS":      2,
+		"CONCERN_STUCK":       3,
+		"CONCERN_FAILING":     4,
+	}
+)
+
+func (x Concern) Enum() *Concern {
+	p := new(Concern)
+	*p = x
+	return p
+}
+
+func (x Concern) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (Concern) Descriptor() protoreflect.EnumDescriptor {
+	return file_reparto_v1_admin_proto_enumTypes[0].Descriptor()
+}
+
+func (Concern) Type() protoreflect.EnumType {
+	return &file_reparto_v1_admin_proto_enumTypes[0]
+}
+
+func (x Concern) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use Concern.Descriptor instead.
+func (Concern) EnumDescriptor() ([]byte, []int) {
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{0}
+}
+
+// CallOutcome is how a call, which is a submitted task, has ended for its caller.
+type CallOutcome int32
+
+const (
+	CallOutcome_CALL_OUTCOME_UNSPECIFIED CallOutcome = 0
+	CallOutcome_CALL_OUTCOME_SUCCEEDED   CallOutcome = 1
+	// Its handler has failed it on purpose, for example with a reason of its own.
+	CallOutcome_CALL_OUTCOME_REJECTED CallOutcome = 2
+	// It has ended with an error, or with the loss of its worker.
+	CallOutcome_CALL_OUTCOME_FAILED CallOutcome = 3
+	// Its timeout has passed, or that of its last attempt.
+	CallOutcome_CALL_OUTCOME_TIMED_OUT CallOutcome = 4
+	// It has waited for its function's `max_wait`.
+	CallOutcome_CALL_OUTCOME_NOT_STARTED CallOutcome = 5
+	// A limit of its function, a full queue or the lack of a worker has refused it.
+	CallOutcome_CALL_OUTCOME_REFUSED CallOutcome = 6
+	// Its caller has left before its timeout.
+	CallOutcome_CALL_OUTCOME_CALLER_LEFT CallOutcome = 7
+	// The balancer has ended it for another reason, such as a newer call of its key.
+	CallOutcome_CALL_OUTCOME_CANCELLED CallOutcome = 8
+)
+
+// Enum value maps for CallOutcome.
+var (
+	CallOutcome_name = map[int32]string{
+		0: "CALL_OUTCOME_UNSPECIFIED",
+		1: "CALL_OUTCOME_SUCCEEDED",
+		2: "CALL_OUTCOME_REJECTED",
+		3: "CALL_OUTCOME_FAILED",
+		4: "CALL_OUTCOME_TIMED_OUT",
+		5: "CALL_OUTCOME_NOT_STARTED",
+		6: "CALL_OUTCOME_REFUSED",
+		7: "CALL_OUTCOME_CALLER_LEFT",
+		8: "CALL_OUTCOME_CANCELLED",
+	}
+	CallOutcome_value = map[string]int32{
+		"CALL_OUTCOME_UNSPECIFIED": 0,
+		"CALL_OUTCOME_SUCCEEDED":   1,
+		"CALL_OUTCOME_REJECTED":    2,
+		"CALL_OUTCOME_FAILED":      3,
+		"CALL_OUTCOME_TIMED_OUT":   4,
+		"CALL_OUTCOME_NOT_STARTED": 5,
+		"CALL_OUTCOME_REFUSED":     6,
+		"CALL_OUTCOME_CALLER_LEFT": 7,
+		"CALL_OUTCOME_CANCELLED":   8,
+	}
+)
+
+func (x CallOutcome) Enum() *CallOutcome {
+	p := new(CallOutcome)
+	*p = x
+	return p
+}
+
+func (x CallOutcome) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (CallOutcome) Descriptor() protoreflect.EnumDescriptor {
+	return file_reparto_v1_admin_proto_enumTypes[1].Descriptor()
+}
+
+func (CallOutcome) Type() protoreflect.EnumType {
+	return &file_reparto_v1_admin_proto_enumTypes[1]
+}
+
+func (x CallOutcome) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use CallOutcome.Descriptor instead.
+func (CallOutcome) EnumDescriptor() ([]byte, []int) {
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{1}
+}
+
 // Balance is how a function chooses among the free workers of one balancer. No task waits for a
 // certain worker.
 type Balance int32
@@ -67,11 +203,11 @@ func (x Balance) String() string {
 }
 
 func (Balance) Descriptor() protoreflect.EnumDescriptor {
-	return file_reparto_v1_admin_proto_enumTypes[0].Descriptor()
+	return file_reparto_v1_admin_proto_enumTypes[2].Descriptor()
 }
 
 func (Balance) Type() protoreflect.EnumType {
-	return &file_reparto_v1_admin_proto_enumTypes[0]
+	return &file_reparto_v1_admin_proto_enumTypes[2]
 }
 
 func (x Balance) Number() protoreflect.EnumNumber {
@@ -80,7 +216,7 @@ func (x Balance) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Balance.Descriptor instead.
 func (Balance) EnumDescriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{0}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{2}
 }
 
 // Scope is where the limits of a function hold.
@@ -121,11 +257,11 @@ func (x Scope) String() string {
 }
 
 func (Scope) Descriptor() protoreflect.EnumDescriptor {
-	return file_reparto_v1_admin_proto_enumTypes[1].Descriptor()
+	return file_reparto_v1_admin_proto_enumTypes[3].Descriptor()
 }
 
 func (Scope) Type() protoreflect.EnumType {
-	return &file_reparto_v1_admin_proto_enumTypes[1]
+	return &file_reparto_v1_admin_proto_enumTypes[3]
 }
 
 func (x Scope) Number() protoreflect.EnumNumber {
@@ -134,7 +270,7 @@ func (x Scope) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Scope.Descriptor instead.
 func (Scope) EnumDescriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{1}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{3}
 }
 
 // KeyOrder is the order in which the tasks of one key run.
@@ -176,11 +312,11 @@ func (x KeyOrder) String() string {
 }
 
 func (KeyOrder) Descriptor() protoreflect.EnumDescriptor {
-	return file_reparto_v1_admin_proto_enumTypes[2].Descriptor()
+	return file_reparto_v1_admin_proto_enumTypes[4].Descriptor()
 }
 
 func (KeyOrder) Type() protoreflect.EnumType {
-	return &file_reparto_v1_admin_proto_enumTypes[2]
+	return &file_reparto_v1_admin_proto_enumTypes[4]
 }
 
 func (x KeyOrder) Number() protoreflect.EnumNumber {
@@ -189,7 +325,7 @@ func (x KeyOrder) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use KeyOrder.Descriptor instead.
 func (KeyOrder) EnumDescriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{2}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{4}
 }
 
 // OnLimit is what happens to a new task that can't run at once.
@@ -243,11 +379,11 @@ func (x OnLimit) String() string {
 }
 
 func (OnLimit) Descriptor() protoreflect.EnumDescriptor {
-	return file_reparto_v1_admin_proto_enumTypes[3].Descriptor()
+	return file_reparto_v1_admin_proto_enumTypes[5].Descriptor()
 }
 
 func (OnLimit) Type() protoreflect.EnumType {
-	return &file_reparto_v1_admin_proto_enumTypes[3]
+	return &file_reparto_v1_admin_proto_enumTypes[5]
 }
 
 func (x OnLimit) Number() protoreflect.EnumNumber {
@@ -256,7 +392,7 @@ func (x OnLimit) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use OnLimit.Descriptor instead.
 func (OnLimit) EnumDescriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{3}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{5}
 }
 
 // Admit selects the new tasks that the balancer accepts.
@@ -293,11 +429,11 @@ func (x Admit) String() string {
 }
 
 func (Admit) Descriptor() protoreflect.EnumDescriptor {
-	return file_reparto_v1_admin_proto_enumTypes[4].Descriptor()
+	return file_reparto_v1_admin_proto_enumTypes[6].Descriptor()
 }
 
 func (Admit) Type() protoreflect.EnumType {
-	return &file_reparto_v1_admin_proto_enumTypes[4]
+	return &file_reparto_v1_admin_proto_enumTypes[6]
 }
 
 func (x Admit) Number() protoreflect.EnumNumber {
@@ -306,7 +442,7 @@ func (x Admit) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Admit.Descriptor instead.
 func (Admit) EnumDescriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{4}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{6}
 }
 
 // TextPeerKind is the role of a program that speaks the text protocol.
@@ -343,11 +479,11 @@ func (x TextPeerKind) String() string {
 }
 
 func (TextPeerKind) Descriptor() protoreflect.EnumDescriptor {
-	return file_reparto_v1_admin_proto_enumTypes[5].Descriptor()
+	return file_reparto_v1_admin_proto_enumTypes[7].Descriptor()
 }
 
 func (TextPeerKind) Type() protoreflect.EnumType {
-	return &file_reparto_v1_admin_proto_enumTypes[5]
+	return &file_reparto_v1_admin_proto_enumTypes[7]
 }
 
 func (x TextPeerKind) Number() protoreflect.EnumNumber {
@@ -356,7 +492,7 @@ func (x TextPeerKind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use TextPeerKind.Descriptor instead.
 func (TextPeerKind) EnumDescriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{5}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{7}
 }
 
 // Coverage says, by their names, for which balancers a response speaks.
@@ -735,7 +871,10 @@ type Worker struct {
 	// Free slots that get no task of some function for up to 10 s, because its tasks keep failing there.
 	HeldSlots int32 `protobuf:"varint,19,opt,name=held_slots,json=heldSlots,proto3" json:"held_slots,omitempty"`
 	// With `cluster`: the balancer that it is connected to.
-	Node          string `protobuf:"bytes,20,opt,name=node,proto3" json:"node,omitempty"`
+	Node string `protobuf:"bytes,20,opt,name=node,proto3" json:"node,omitempty"`
+	// How it does with up to 20 of its functions: the worst first, then the busiest. A function
+	// without recent tasks or trouble is left out. If the request names a function, only that one.
+	Recent        []*WorkerFigures `protobuf:"bytes,21,rep,name=recent,proto3" json:"recent,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -910,6 +1049,802 @@ func (x *Worker) GetNode() string {
 	return ""
 }
 
+func (x *Worker) GetRecent() []*WorkerFigures {
+	if x != nil {
+		return x.Recent
+	}
+	return nil
+}
+
+// WorkerFigures compares a worker with the others of one function at one balancer. The recent tasks
+// of a function are those of its last 15 to 30 s of work, or more if that is needed to have eight
+// for each worker.
+type WorkerFigures struct {
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Function string                 `protobuf:"bytes,1,opt,name=function,proto3" json:"function,omitempty"`
+	// The recent attempts that have ended at this worker, and their share of all, from 0 to 1.
+	Tasks int64   `protobuf:"varint,2,opt,name=tasks,proto3" json:"tasks,omitempty"`
+	Share float64 `protobuf:"fixed64,3,opt,name=share,proto3" json:"share,omitempty"`
+	// Those of them that count against the worker: errors, and timeouts that a healthy worker would
+	// not have had. A failure with a reason of the handler's own is no error.
+	Errors int64 `protobuf:"varint,4,opt,name=errors,proto3" json:"errors,omitempty"`
+	// The mean time of its successes and of those timeouts; absent if there were none.
+	RunTime *durationpb.Duration `protobuf:"bytes,5,opt,name=run_time,json=runTime,proto3" json:"run_time,omitempty"`
+	// `run_time` divided by that of the median worker; 0 if one of them is unknown.
+	TimesMedian float64 `protobuf:"fixed64,6,opt,name=times_median,json=timesMedian,proto3" json:"times_median,omitempty"`
+	Concern     Concern `protobuf:"varint,7,opt,name=concern,proto3,enum=reparto.v1.Concern" json:"concern,omitempty"`
+	// Its latest error in this session and within an hour, also that of a job; absent if it had none.
+	LastError     *RecentError `protobuf:"bytes,8,opt,name=last_error,json=lastError,proto3" json:"last_error,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *WorkerFigures) Reset() {
+	*x = WorkerFigures{}
+	mi := &file_reparto_v1_admin_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WorkerFigures) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WorkerFigures) ProtoMessage() {}
+
+func (x *WorkerFigures) ProtoReflect() protoreflect.Message {
+	mi := &file_reparto_v1_admin_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WorkerFigures.ProtoReflect.Descriptor instead.
+func (*WorkerFigures) Descriptor() ([]byte, []int) {
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *WorkerFigures) GetFunction() string {
+	if x != nil {
+		return x.Function
+	}
+	return ""
+}
+
+func (x *WorkerFigures) GetTasks() int64 {
+	if x != nil {
+		return x.Tasks
+	}
+	return 0
+}
+
+func (x *WorkerFigures) GetShare() float64 {
+	if x != nil {
+		return x.Share
+	}
+	return 0
+}
+
+func (x *WorkerFigures) GetErrors() int64 {
+	if x != nil {
+		return x.Errors
+	}
+	return 0
+}
+
+func (x *WorkerFigures) GetRunTime() *durationpb.Duration {
+	if x != nil {
+		return x.RunTime
+	}
+	return nil
+}
+
+func (x *WorkerFigures) GetTimesMedian() float64 {
+	if x != nil {
+		return x.TimesMedian
+	}
+	return 0
+}
+
+func (x *WorkerFigures) GetConcern() Concern {
+	if x != nil {
+		return x.Concern
+	}
+	return Concern_CONCERN_UNSPECIFIED
+}
+
+func (x *WorkerFigures) GetLastError() *RecentError {
+	if x != nil {
+		return x.LastError
+	}
+	return nil
+}
+
+// RecentError is the latest of some similar errors. A balancer keeps it in memory for an hour.
+type RecentError struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// As in Failure. Each text is cut to 256 bytes. A timeout has no message.
+	Reason    string `protobuf:"bytes,1,opt,name=reason,proto3" json:"reason,omitempty"`
+	ErrorType string `protobuf:"bytes,2,opt,name=error_type,json=errorType,proto3" json:"error_type,omitempty"`
+	Message   string `protobuf:"bytes,3,opt,name=message,proto3" json:"message,omitempty"`
+	// Empty if the task had no worker.
+	WorkerId      string               `protobuf:"bytes,4,opt,name=worker_id,json=workerId,proto3" json:"worker_id,omitempty"`
+	Ago           *durationpb.Duration `protobuf:"bytes,5,opt,name=ago,proto3" json:"ago,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RecentError) Reset() {
+	*x = RecentError{}
+	mi := &file_reparto_v1_admin_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RecentError) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RecentError) ProtoMessage() {}
+
+func (x *RecentError) ProtoReflect() protoreflect.Message {
+	mi := &file_reparto_v1_admin_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RecentError.ProtoReflect.Descriptor instead.
+func (*RecentError) Descriptor() ([]byte, []int) {
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *RecentError) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+func (x *RecentError) GetErrorType() string {
+	if x != nil {
+		return x.ErrorType
+	}
+	return ""
+}
+
+func (x *RecentError) GetMessage() string {
+	if x != nil {
+		return x.Message
+	}
+	return ""
+}
+
+func (x *RecentError) GetWorkerId() string {
+	if x != nil {
+		return x.WorkerId
+	}
+	return ""
+}
+
+func (x *RecentError) GetAgo() *durationpb.Duration {
+	if x != nil {
+		return x.Ago
+	}
+	return nil
+}
+
+type GetPoolRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// [A-Za-z0-9._/-]{1,128}.
+	Function string `protobuf:"bytes,1,opt,name=function,proto3" json:"function,omitempty"`
+	// How many workers to list, 1 to 1000. 0: 100. There is only one page.
+	PageSize int32 `protobuf:"varint,2,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
+	// Ask all balancers that share the store. A worker comes once for each balancer that it is
+	// connected to, with the figures of that balancer.
+	Cluster       bool `protobuf:"varint,20,opt,name=cluster,proto3" json:"cluster,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GetPoolRequest) Reset() {
+	*x = GetPoolRequest{}
+	mi := &file_reparto_v1_admin_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GetPoolRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GetPoolRequest) ProtoMessage() {}
+
+func (x *GetPoolRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_reparto_v1_admin_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GetPoolRequest.ProtoReflect.Descriptor instead.
+func (*GetPoolRequest) Descriptor() ([]byte, []int) {
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *GetPoolRequest) GetFunction() string {
+	if x != nil {
+		return x.Function
+	}
+	return ""
+}
+
+func (x *GetPoolRequest) GetPageSize() int32 {
+	if x != nil {
+		return x.PageSize
+	}
+	return 0
+}
+
+func (x *GetPoolRequest) GetCluster() bool {
+	if x != nil {
+		return x.Cluster
+	}
+	return false
+}
+
+type GetPoolResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Those that stand out come first, the worst of them first; the others follow by worker_id. Each has
+	// one entry in `recent`, and no `functions`, `failing_functions`, `labels` or `running`.
+	Workers []*Worker `protobuf:"bytes,1,rep,name=workers,proto3" json:"workers,omitempty"`
+	// How many workers there are, including those beyond `page_size`.
+	TotalWorkers int64 `protobuf:"varint,2,opt,name=total_workers,json=totalWorkers,proto3" json:"total_workers,omitempty"`
+	// Up to eight groups for each balancer, the latest first.
+	Errors []*CallErrors `protobuf:"bytes,3,rep,name=errors,proto3" json:"errors,omitempty"`
+	// Absent if the balancer works alone.
+	Coverage      *Coverage `protobuf:"bytes,20,opt,name=coverage,proto3" json:"coverage,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GetPoolResponse) Reset() {
+	*x = GetPoolResponse{}
+	mi := &file_reparto_v1_admin_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GetPoolResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GetPoolResponse) ProtoMessage() {}
+
+func (x *GetPoolResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_reparto_v1_admin_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GetPoolResponse.ProtoReflect.Descriptor instead.
+func (*GetPoolResponse) Descriptor() ([]byte, []int) {
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *GetPoolResponse) GetWorkers() []*Worker {
+	if x != nil {
+		return x.Workers
+	}
+	return nil
+}
+
+func (x *GetPoolResponse) GetTotalWorkers() int64 {
+	if x != nil {
+		return x.TotalWorkers
+	}
+	return 0
+}
+
+func (x *GetPoolResponse) GetErrors() []*CallErrors {
+	if x != nil {
+		return x.Errors
+	}
+	return nil
+}
+
+func (x *GetPoolResponse) GetCoverage() *Coverage {
+	if x != nil {
+		return x.Coverage
+	}
+	return nil
+}
+
+// CallErrors counts the calls of a function with one outcome, reason and type of error.
+type CallErrors struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// CALL_OUTCOME_UNSPECIFIED for attempts after which their call was tried again.
+	Outcome CallOutcome `protobuf:"varint,1,opt,name=outcome,proto3,enum=reparto.v1.CallOutcome" json:"outcome,omitempty"`
+	// The count begins again after an hour without such an error, or if others have displaced the group.
+	Count    int64                `protobuf:"varint,2,opt,name=count,proto3" json:"count,omitempty"`
+	FirstAgo *durationpb.Duration `protobuf:"bytes,3,opt,name=first_ago,json=firstAgo,proto3" json:"first_ago,omitempty"`
+	Last     *RecentError         `protobuf:"bytes,4,opt,name=last,proto3" json:"last,omitempty"`
+	// With `cluster`: the balancer that has taken the calls.
+	Node          string `protobuf:"bytes,20,opt,name=node,proto3" json:"node,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CallErrors) Reset() {
+	*x = CallErrors{}
+	mi := &file_reparto_v1_admin_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CallErrors) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CallErrors) ProtoMessage() {}
+
+func (x *CallErrors) ProtoReflect() protoreflect.Message {
+	mi := &file_reparto_v1_admin_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CallErrors.ProtoReflect.Descriptor instead.
+func (*CallErrors) Descriptor() ([]byte, []int) {
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *CallErrors) GetOutcome() CallOutcome {
+	if x != nil {
+		return x.Outcome
+	}
+	return CallOutcome_CALL_OUTCOME_UNSPECIFIED
+}
+
+func (x *CallErrors) GetCount() int64 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
+func (x *CallErrors) GetFirstAgo() *durationpb.Duration {
+	if x != nil {
+		return x.FirstAgo
+	}
+	return nil
+}
+
+func (x *CallErrors) GetLast() *RecentError {
+	if x != nil {
+		return x.Last
+	}
+	return nil
+}
+
+func (x *CallErrors) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+// CallRates says how many calls have had each CallOutcome in a second.
+type CallRates struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Succeeded     float64                `protobuf:"fixed64,1,opt,name=succeeded,proto3" json:"succeeded,omitempty"`
+	Rejected      float64                `protobuf:"fixed64,2,opt,name=rejected,proto3" json:"rejected,omitempty"`
+	Failed        float64                `protobuf:"fixed64,3,opt,name=failed,proto3" json:"failed,omitempty"`
+	TimedOut      float64                `protobuf:"fixed64,4,opt,name=timed_out,json=timedOut,proto3" json:"timed_out,omitempty"`
+	NotStarted    float64                `protobuf:"fixed64,5,opt,name=not_started,json=notStarted,proto3" json:"not_started,omitempty"`
+	Refused       float64                `protobuf:"fixed64,6,opt,name=refused,proto3" json:"refused,omitempty"`
+	CallerLeft    float64                `protobuf:"fixed64,7,opt,name=caller_left,json=callerLeft,proto3" json:"caller_left,omitempty"`
+	Cancelled     float64                `protobuf:"fixed64,8,opt,name=cancelled,proto3" json:"cancelled,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CallRates) Reset() {
+	*x = CallRates{}
+	mi := &file_reparto_v1_admin_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CallRates) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CallRates) ProtoMessage() {}
+
+func (x *CallRates) ProtoReflect() protoreflect.Message {
+	mi := &file_reparto_v1_admin_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CallRates.ProtoReflect.Descriptor instead.
+func (*CallRates) Descriptor() ([]byte, []int) {
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *CallRates) GetSucceeded() float64 {
+	if x != nil {
+		return x.Succeeded
+	}
+	return 0
+}
+
+func (x *CallRates) GetRejected() float64 {
+	if x != nil {
+		return x.Rejected
+	}
+	return 0
+}
+
+func (x *CallRates) GetFailed() float64 {
+	if x != nil {
+		return x.Failed
+	}
+	return 0
+}
+
+func (x *CallRates) GetTimedOut() float64 {
+	if x != nil {
+		return x.TimedOut
+	}
+	return 0
+}
+
+func (x *CallRates) GetNotStarted() float64 {
+	if x != nil {
+		return x.NotStarted
+	}
+	return 0
+}
+
+func (x *CallRates) GetRefused() float64 {
+	if x != nil {
+		return x.Refused
+	}
+	return 0
+}
+
+func (x *CallRates) GetCallerLeft() float64 {
+	if x != nil {
+		return x.CallerLeft
+	}
+	return 0
+}
+
+func (x *CallRates) GetCancelled() float64 {
+	if x != nil {
+		return x.Cancelled
+	}
+	return 0
+}
+
+type ListPoolProblemsRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Ask all balancers that share the store.
+	Cluster       bool `protobuf:"varint,20,opt,name=cluster,proto3" json:"cluster,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListPoolProblemsRequest) Reset() {
+	*x = ListPoolProblemsRequest{}
+	mi := &file_reparto_v1_admin_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListPoolProblemsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListPoolProblemsRequest) ProtoMessage() {}
+
+func (x *ListPoolProblemsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_reparto_v1_admin_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListPoolProblemsRequest.ProtoReflect.Descriptor instead.
+func (*ListPoolProblemsRequest) Descriptor() ([]byte, []int) {
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *ListPoolProblemsRequest) GetCluster() bool {
+	if x != nil {
+		return x.Cluster
+	}
+	return false
+}
+
+type ListPoolProblemsResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// By kind, then by function. At most 100 of a kind for each balancer.
+	Problems []*PoolProblem `protobuf:"bytes,1,rep,name=problems,proto3" json:"problems,omitempty"`
+	// There are more than these.
+	Truncated bool `protobuf:"varint,2,opt,name=truncated,proto3" json:"truncated,omitempty"`
+	// Absent if the balancer works alone.
+	Coverage      *Coverage `protobuf:"bytes,20,opt,name=coverage,proto3" json:"coverage,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListPoolProblemsResponse) Reset() {
+	*x = ListPoolProblemsResponse{}
+	mi := &file_reparto_v1_admin_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListPoolProblemsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListPoolProblemsResponse) ProtoMessage() {}
+
+func (x *ListPoolProblemsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_reparto_v1_admin_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListPoolProblemsResponse.ProtoReflect.Descriptor instead.
+func (*ListPoolProblemsResponse) Descriptor() ([]byte, []int) {
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *ListPoolProblemsResponse) GetProblems() []*PoolProblem {
+	if x != nil {
+		return x.Problems
+	}
+	return nil
+}
+
+func (x *ListPoolProblemsResponse) GetTruncated() bool {
+	if x != nil {
+		return x.Truncated
+	}
+	return false
+}
+
+func (x *ListPoolProblemsResponse) GetCoverage() *Coverage {
+	if x != nil {
+		return x.Coverage
+	}
+	return nil
+}
+
+// PoolProblem is a state of a function's pool that costs calls. It is listed until it is over.
+type PoolProblem struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// One of these; later versions may add others:
+	//
+	//	"overloaded": calls start too late for their callers.
+	//	"too_many_slots": calls wait inside their workers until their callers have left.
+	//	"max_wait": calls reach the function's `max_wait`.
+	//	"function_failing": tasks keep failing, and no worker succeeds.
+	//	"worker_failing": see Worker.failing_functions.
+	//	"timeouts": over a fifth of the calls time out, and none of the above explains that.
+	Kind     string `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
+	Function string `protobuf:"bytes,2,opt,name=function,proto3" json:"function,omitempty"`
+	// For "worker_failing" that worker, and for "too_many_slots" one of them.
+	WorkerId string `protobuf:"bytes,3,opt,name=worker_id,json=workerId,proto3" json:"worker_id,omitempty"`
+	// What is wrong and what to do, for people.
+	Problem string `protobuf:"bytes,4,opt,name=problem,proto3" json:"problem,omitempty"`
+	Remedy  string `protobuf:"bytes,5,opt,name=remedy,proto3" json:"remedy,omitempty"`
+	// The command in `remedy`, for a POSIX shell; empty if it has none. For "too_many_slots", replace
+	// N by the number of calls that all workers really run at once.
+	Command string `protobuf:"bytes,6,opt,name=command,proto3" json:"command,omitempty"`
+	// For "overloaded": how long a late call has waited, and whether its caller hung up before its timeout.
+	Waited       *durationpb.Duration `protobuf:"bytes,7,opt,name=waited,proto3" json:"waited,omitempty"`
+	CallerHungUp bool                 `protobuf:"varint,8,opt,name=caller_hung_up,json=callerHungUp,proto3" json:"caller_hung_up,omitempty"`
+	// For "too_many_slots": the slots of that worker, and the time of a success at an idle worker and lately.
+	Slots      int32                `protobuf:"varint,9,opt,name=slots,proto3" json:"slots,omitempty"`
+	TookAlone  *durationpb.Duration `protobuf:"bytes,10,opt,name=took_alone,json=tookAlone,proto3" json:"took_alone,omitempty"`
+	TookLately *durationpb.Duration `protobuf:"bytes,11,opt,name=took_lately,json=tookLately,proto3" json:"took_lately,omitempty"`
+	// For "max_wait" the function's setting. For "overloaded" and "too_many_slots", the one that would help.
+	MaxWait *durationpb.Duration `protobuf:"bytes,12,opt,name=max_wait,json=maxWait,proto3" json:"max_wait,omitempty"`
+	// The file of --functions has the function's limits, so no command can change them.
+	LimitsInFile bool `protobuf:"varint,13,opt,name=limits_in_file,json=limitsInFile,proto3" json:"limits_in_file,omitempty"`
+	// For "worker_failing" and "function_failing"; absent if it is no longer kept.
+	LastError *RecentError `protobuf:"bytes,14,opt,name=last_error,json=lastError,proto3" json:"last_error,omitempty"`
+	// With `cluster`: the balancer that has seen it.
+	Node          string `protobuf:"bytes,20,opt,name=node,proto3" json:"node,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PoolProblem) Reset() {
+	*x = PoolProblem{}
+	mi := &file_reparto_v1_admin_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PoolProblem) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PoolProblem) ProtoMessage() {}
+
+func (x *PoolProblem) ProtoReflect() protoreflect.Message {
+	mi := &file_reparto_v1_admin_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PoolProblem.ProtoReflect.Descriptor instead.
+func (*PoolProblem) Descriptor() ([]byte, []int) {
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *PoolProblem) GetKind() string {
+	if x != nil {
+		return x.Kind
+	}
+	return ""
+}
+
+func (x *PoolProblem) GetFunction() string {
+	if x != nil {
+		return x.Function
+	}
+	return ""
+}
+
+func (x *PoolProblem) GetWorkerId() string {
+	if x != nil {
+		return x.WorkerId
+	}
+	return ""
+}
+
+func (x *PoolProblem) GetProblem() string {
+	if x != nil {
+		return x.Problem
+	}
+	return ""
+}
+
+func (x *PoolProblem) GetRemedy() string {
+	if x != nil {
+		return x.Remedy
+	}
+	return ""
+}
+
+func (x *PoolProblem) GetCommand() string {
+	if x != nil {
+		return x.Command
+	}
+	return ""
+}
+
+func (x *PoolProblem) GetWaited() *durationpb.Duration {
+	if x != nil {
+		return x.Waited
+	}
+	return nil
+}
+
+func (x *PoolProblem) GetCallerHungUp() bool {
+	if x != nil {
+		return x.CallerHungUp
+	}
+	return false
+}
+
+func (x *PoolProblem) GetSlots() int32 {
+	if x != nil {
+		return x.Slots
+	}
+	return 0
+}
+
+func (x *PoolProblem) GetTookAlone() *durationpb.Duration {
+	if x != nil {
+		return x.TookAlone
+	}
+	return nil
+}
+
+func (x *PoolProblem) GetTookLately() *durationpb.Duration {
+	if x != nil {
+		return x.TookLately
+	}
+	return nil
+}
+
+func (x *PoolProblem) GetMaxWait() *durationpb.Duration {
+	if x != nil {
+		return x.MaxWait
+	}
+	return nil
+}
+
+func (x *PoolProblem) GetLimitsInFile() bool {
+	if x != nil {
+		return x.LimitsInFile
+	}
+	return false
+}
+
+func (x *PoolProblem) GetLastError() *RecentError {
+	if x != nil {
+		return x.LastError
+	}
+	return nil
+}
+
+func (x *PoolProblem) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
 // Running is one assignment.
 type Running struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
@@ -928,7 +1863,7 @@ type Running struct {
 
 func (x *Running) Reset() {
 	*x = Running{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[5]
+	mi := &file_reparto_v1_admin_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -940,7 +1875,7 @@ func (x *Running) String() string {
 func (*Running) ProtoMessage() {}
 
 func (x *Running) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[5]
+	mi := &file_reparto_v1_admin_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -953,7 +1888,7 @@ func (x *Running) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Running.ProtoReflect.Descriptor instead.
 func (*Running) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{5}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Running) GetTaskId() string {
@@ -1021,7 +1956,7 @@ type ListFunctionsRequest struct {
 
 func (x *ListFunctionsRequest) Reset() {
 	*x = ListFunctionsRequest{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[6]
+	mi := &file_reparto_v1_admin_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1033,7 +1968,7 @@ func (x *ListFunctionsRequest) String() string {
 func (*ListFunctionsRequest) ProtoMessage() {}
 
 func (x *ListFunctionsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[6]
+	mi := &file_reparto_v1_admin_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1046,7 +1981,7 @@ func (x *ListFunctionsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListFunctionsRequest.ProtoReflect.Descriptor instead.
 func (*ListFunctionsRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{6}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *ListFunctionsRequest) GetPageSize() int32 {
@@ -1085,7 +2020,7 @@ type ListFunctionsResponse struct {
 
 func (x *ListFunctionsResponse) Reset() {
 	*x = ListFunctionsResponse{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[7]
+	mi := &file_reparto_v1_admin_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1097,7 +2032,7 @@ func (x *ListFunctionsResponse) String() string {
 func (*ListFunctionsResponse) ProtoMessage() {}
 
 func (x *ListFunctionsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[7]
+	mi := &file_reparto_v1_admin_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1110,7 +2045,7 @@ func (x *ListFunctionsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListFunctionsResponse.ProtoReflect.Descriptor instead.
 func (*ListFunctionsResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{7}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ListFunctionsResponse) GetFunctions() []*Function {
@@ -1184,14 +2119,16 @@ type Function struct {
 	// Keys in use; see Key.
 	Keys int64 `protobuf:"varint,31,opt,name=keys,proto3" json:"keys,omitempty"`
 	// Those of `queued` that wait for a limit of the function or of their key.
-	Limited       int64 `protobuf:"varint,32,opt,name=limited,proto3" json:"limited,omitempty"`
+	Limited int64 `protobuf:"varint,32,opt,name=limited,proto3" json:"limited,omitempty"`
+	// Means of the last minute; absent if the function has had no call.
+	Calls         *CallRates `protobuf:"bytes,33,opt,name=calls,proto3" json:"calls,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Function) Reset() {
 	*x = Function{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[8]
+	mi := &file_reparto_v1_admin_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1203,7 +2140,7 @@ func (x *Function) String() string {
 func (*Function) ProtoMessage() {}
 
 func (x *Function) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[8]
+	mi := &file_reparto_v1_admin_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1216,7 +2153,7 @@ func (x *Function) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Function.ProtoReflect.Descriptor instead.
 func (*Function) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{8}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Function) GetName() string {
@@ -1380,6 +2317,13 @@ func (x *Function) GetLimited() int64 {
 	return 0
 }
 
+func (x *Function) GetCalls() *CallRates {
+	if x != nil {
+		return x.Calls
+	}
+	return nil
+}
+
 // Latency summarises a set of durations. The quantiles are at most a tenth too high.
 type Latency struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1392,7 +2336,7 @@ type Latency struct {
 
 func (x *Latency) Reset() {
 	*x = Latency{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[9]
+	mi := &file_reparto_v1_admin_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1404,7 +2348,7 @@ func (x *Latency) String() string {
 func (*Latency) ProtoMessage() {}
 
 func (x *Latency) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[9]
+	mi := &file_reparto_v1_admin_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1417,7 +2361,7 @@ func (x *Latency) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Latency.ProtoReflect.Descriptor instead.
 func (*Latency) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{9}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Latency) GetCount() int64 {
@@ -1451,7 +2395,7 @@ type PauseFunctionRequest struct {
 
 func (x *PauseFunctionRequest) Reset() {
 	*x = PauseFunctionRequest{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[10]
+	mi := &file_reparto_v1_admin_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1463,7 +2407,7 @@ func (x *PauseFunctionRequest) String() string {
 func (*PauseFunctionRequest) ProtoMessage() {}
 
 func (x *PauseFunctionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[10]
+	mi := &file_reparto_v1_admin_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1476,7 +2420,7 @@ func (x *PauseFunctionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseFunctionRequest.ProtoReflect.Descriptor instead.
 func (*PauseFunctionRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{10}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *PauseFunctionRequest) GetFunction() string {
@@ -1496,7 +2440,7 @@ type PauseFunctionResponse struct {
 
 func (x *PauseFunctionResponse) Reset() {
 	*x = PauseFunctionResponse{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[11]
+	mi := &file_reparto_v1_admin_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1508,7 +2452,7 @@ func (x *PauseFunctionResponse) String() string {
 func (*PauseFunctionResponse) ProtoMessage() {}
 
 func (x *PauseFunctionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[11]
+	mi := &file_reparto_v1_admin_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1521,7 +2465,7 @@ func (x *PauseFunctionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseFunctionResponse.ProtoReflect.Descriptor instead.
 func (*PauseFunctionResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{11}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *PauseFunctionResponse) GetWasPaused() bool {
@@ -1541,7 +2485,7 @@ type ResumeFunctionRequest struct {
 
 func (x *ResumeFunctionRequest) Reset() {
 	*x = ResumeFunctionRequest{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[12]
+	mi := &file_reparto_v1_admin_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1553,7 +2497,7 @@ func (x *ResumeFunctionRequest) String() string {
 func (*ResumeFunctionRequest) ProtoMessage() {}
 
 func (x *ResumeFunctionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[12]
+	mi := &file_reparto_v1_admin_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1566,7 +2510,7 @@ func (x *ResumeFunctionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeFunctionRequest.ProtoReflect.Descriptor instead.
 func (*ResumeFunctionRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{12}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ResumeFunctionRequest) GetFunction() string {
@@ -1585,7 +2529,7 @@ type ResumeFunctionResponse struct {
 
 func (x *ResumeFunctionResponse) Reset() {
 	*x = ResumeFunctionResponse{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[13]
+	mi := &file_reparto_v1_admin_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1597,7 +2541,7 @@ func (x *ResumeFunctionResponse) String() string {
 func (*ResumeFunctionResponse) ProtoMessage() {}
 
 func (x *ResumeFunctionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[13]
+	mi := &file_reparto_v1_admin_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1610,7 +2554,7 @@ func (x *ResumeFunctionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeFunctionResponse.ProtoReflect.Descriptor instead.
 func (*ResumeFunctionResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{13}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ResumeFunctionResponse) GetWasPaused() bool {
@@ -1668,7 +2612,7 @@ type FunctionLimits struct {
 
 func (x *FunctionLimits) Reset() {
 	*x = FunctionLimits{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[14]
+	mi := &file_reparto_v1_admin_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1680,7 +2624,7 @@ func (x *FunctionLimits) String() string {
 func (*FunctionLimits) ProtoMessage() {}
 
 func (x *FunctionLimits) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[14]
+	mi := &file_reparto_v1_admin_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1693,7 +2637,7 @@ func (x *FunctionLimits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FunctionLimits.ProtoReflect.Descriptor instead.
 func (*FunctionLimits) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{14}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *FunctionLimits) GetMaxRunning() int32 {
@@ -1835,7 +2779,7 @@ type KeyMaxRunning struct {
 
 func (x *KeyMaxRunning) Reset() {
 	*x = KeyMaxRunning{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[15]
+	mi := &file_reparto_v1_admin_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1847,7 +2791,7 @@ func (x *KeyMaxRunning) String() string {
 func (*KeyMaxRunning) ProtoMessage() {}
 
 func (x *KeyMaxRunning) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[15]
+	mi := &file_reparto_v1_admin_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1860,7 +2804,7 @@ func (x *KeyMaxRunning) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeyMaxRunning.ProtoReflect.Descriptor instead.
 func (*KeyMaxRunning) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{15}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *KeyMaxRunning) GetPattern() string {
@@ -1890,7 +2834,7 @@ type KeyRate struct {
 
 func (x *KeyRate) Reset() {
 	*x = KeyRate{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[16]
+	mi := &file_reparto_v1_admin_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1902,7 +2846,7 @@ func (x *KeyRate) String() string {
 func (*KeyRate) ProtoMessage() {}
 
 func (x *KeyRate) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[16]
+	mi := &file_reparto_v1_admin_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1915,7 +2859,7 @@ func (x *KeyRate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeyRate.ProtoReflect.Descriptor instead.
 func (*KeyRate) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{16}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *KeyRate) GetPattern() string {
@@ -1948,7 +2892,7 @@ type Rate struct {
 
 func (x *Rate) Reset() {
 	*x = Rate{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[17]
+	mi := &file_reparto_v1_admin_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1960,7 +2904,7 @@ func (x *Rate) String() string {
 func (*Rate) ProtoMessage() {}
 
 func (x *Rate) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[17]
+	mi := &file_reparto_v1_admin_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1973,7 +2917,7 @@ func (x *Rate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rate.ProtoReflect.Descriptor instead.
 func (*Rate) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{17}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Rate) GetCount() int32 {
@@ -2011,7 +2955,7 @@ type KeyWeight struct {
 
 func (x *KeyWeight) Reset() {
 	*x = KeyWeight{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[18]
+	mi := &file_reparto_v1_admin_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2023,7 +2967,7 @@ func (x *KeyWeight) String() string {
 func (*KeyWeight) ProtoMessage() {}
 
 func (x *KeyWeight) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[18]
+	mi := &file_reparto_v1_admin_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2036,7 +2980,7 @@ func (x *KeyWeight) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeyWeight.ProtoReflect.Descriptor instead.
 func (*KeyWeight) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{18}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *KeyWeight) GetPattern() string {
@@ -2065,7 +3009,7 @@ type SetFunctionLimitsRequest struct {
 
 func (x *SetFunctionLimitsRequest) Reset() {
 	*x = SetFunctionLimitsRequest{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[19]
+	mi := &file_reparto_v1_admin_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2077,7 +3021,7 @@ func (x *SetFunctionLimitsRequest) String() string {
 func (*SetFunctionLimitsRequest) ProtoMessage() {}
 
 func (x *SetFunctionLimitsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[19]
+	mi := &file_reparto_v1_admin_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2090,7 +3034,7 @@ func (x *SetFunctionLimitsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetFunctionLimitsRequest.ProtoReflect.Descriptor instead.
 func (*SetFunctionLimitsRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{19}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *SetFunctionLimitsRequest) GetFunction() string {
@@ -2115,7 +3059,7 @@ type SetFunctionLimitsResponse struct {
 
 func (x *SetFunctionLimitsResponse) Reset() {
 	*x = SetFunctionLimitsResponse{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[20]
+	mi := &file_reparto_v1_admin_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2127,7 +3071,7 @@ func (x *SetFunctionLimitsResponse) String() string {
 func (*SetFunctionLimitsResponse) ProtoMessage() {}
 
 func (x *SetFunctionLimitsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[20]
+	mi := &file_reparto_v1_admin_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2140,7 +3084,7 @@ func (x *SetFunctionLimitsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetFunctionLimitsResponse.ProtoReflect.Descriptor instead.
 func (*SetFunctionLimitsResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{20}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{29}
 }
 
 type GetFunctionLimitsRequest struct {
@@ -2153,7 +3097,7 @@ type GetFunctionLimitsRequest struct {
 
 func (x *GetFunctionLimitsRequest) Reset() {
 	*x = GetFunctionLimitsRequest{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[21]
+	mi := &file_reparto_v1_admin_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2165,7 +3109,7 @@ func (x *GetFunctionLimitsRequest) String() string {
 func (*GetFunctionLimitsRequest) ProtoMessage() {}
 
 func (x *GetFunctionLimitsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[21]
+	mi := &file_reparto_v1_admin_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2178,7 +3122,7 @@ func (x *GetFunctionLimitsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetFunctionLimitsRequest.ProtoReflect.Descriptor instead.
 func (*GetFunctionLimitsRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{21}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *GetFunctionLimitsRequest) GetFunction() string {
@@ -2200,7 +3144,7 @@ type GetFunctionLimitsResponse struct {
 
 func (x *GetFunctionLimitsResponse) Reset() {
 	*x = GetFunctionLimitsResponse{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[22]
+	mi := &file_reparto_v1_admin_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2212,7 +3156,7 @@ func (x *GetFunctionLimitsResponse) String() string {
 func (*GetFunctionLimitsResponse) ProtoMessage() {}
 
 func (x *GetFunctionLimitsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[22]
+	mi := &file_reparto_v1_admin_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2225,7 +3169,7 @@ func (x *GetFunctionLimitsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetFunctionLimitsResponse.ProtoReflect.Descriptor instead.
 func (*GetFunctionLimitsResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{22}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *GetFunctionLimitsResponse) GetLimits() *FunctionLimits {
@@ -2259,7 +3203,7 @@ type ListKeysRequest struct {
 
 func (x *ListKeysRequest) Reset() {
 	*x = ListKeysRequest{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[23]
+	mi := &file_reparto_v1_admin_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2271,7 +3215,7 @@ func (x *ListKeysRequest) String() string {
 func (*ListKeysRequest) ProtoMessage() {}
 
 func (x *ListKeysRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[23]
+	mi := &file_reparto_v1_admin_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2284,7 +3228,7 @@ func (x *ListKeysRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListKeysRequest.ProtoReflect.Descriptor instead.
 func (*ListKeysRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{23}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ListKeysRequest) GetFunction() string {
@@ -2328,7 +3272,7 @@ type ListKeysResponse struct {
 
 func (x *ListKeysResponse) Reset() {
 	*x = ListKeysResponse{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[24]
+	mi := &file_reparto_v1_admin_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2340,7 +3284,7 @@ func (x *ListKeysResponse) String() string {
 func (*ListKeysResponse) ProtoMessage() {}
 
 func (x *ListKeysResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[24]
+	mi := &file_reparto_v1_admin_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2353,7 +3297,7 @@ func (x *ListKeysResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListKeysResponse.ProtoReflect.Descriptor instead.
 func (*ListKeysResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{24}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ListKeysResponse) GetKeys() []*Key {
@@ -2403,7 +3347,7 @@ type Key struct {
 
 func (x *Key) Reset() {
 	*x = Key{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[25]
+	mi := &file_reparto_v1_admin_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2415,7 +3359,7 @@ func (x *Key) String() string {
 func (*Key) ProtoMessage() {}
 
 func (x *Key) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[25]
+	mi := &file_reparto_v1_admin_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2428,7 +3372,7 @@ func (x *Key) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Key.ProtoReflect.Descriptor instead.
 func (*Key) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{25}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Key) GetKey() string {
@@ -2504,7 +3448,7 @@ type DrainWorkerRequest struct {
 
 func (x *DrainWorkerRequest) Reset() {
 	*x = DrainWorkerRequest{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[26]
+	mi := &file_reparto_v1_admin_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2516,7 +3460,7 @@ func (x *DrainWorkerRequest) String() string {
 func (*DrainWorkerRequest) ProtoMessage() {}
 
 func (x *DrainWorkerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[26]
+	mi := &file_reparto_v1_admin_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2529,7 +3473,7 @@ func (x *DrainWorkerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainWorkerRequest.ProtoReflect.Descriptor instead.
 func (*DrainWorkerRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{26}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *DrainWorkerRequest) GetWorkerId() string {
@@ -2552,7 +3496,7 @@ type DrainWorkerResponse struct {
 
 func (x *DrainWorkerResponse) Reset() {
 	*x = DrainWorkerResponse{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[27]
+	mi := &file_reparto_v1_admin_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2564,7 +3508,7 @@ func (x *DrainWorkerResponse) String() string {
 func (*DrainWorkerResponse) ProtoMessage() {}
 
 func (x *DrainWorkerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[27]
+	mi := &file_reparto_v1_admin_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2577,7 +3521,7 @@ func (x *DrainWorkerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainWorkerResponse.ProtoReflect.Descriptor instead.
 func (*DrainWorkerResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{27}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *DrainWorkerResponse) GetNodes() []string {
@@ -2602,7 +3546,7 @@ type CreateCheckpointRequest struct {
 
 func (x *CreateCheckpointRequest) Reset() {
 	*x = CreateCheckpointRequest{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[28]
+	mi := &file_reparto_v1_admin_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2614,7 +3558,7 @@ func (x *CreateCheckpointRequest) String() string {
 func (*CreateCheckpointRequest) ProtoMessage() {}
 
 func (x *CreateCheckpointRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[28]
+	mi := &file_reparto_v1_admin_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2627,7 +3571,7 @@ func (x *CreateCheckpointRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateCheckpointRequest.ProtoReflect.Descriptor instead.
 func (*CreateCheckpointRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{28}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{37}
 }
 
 type CreateCheckpointResponse struct {
@@ -2640,7 +3584,7 @@ type CreateCheckpointResponse struct {
 
 func (x *CreateCheckpointResponse) Reset() {
 	*x = CreateCheckpointResponse{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[29]
+	mi := &file_reparto_v1_admin_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2652,7 +3596,7 @@ func (x *CreateCheckpointResponse) String() string {
 func (*CreateCheckpointResponse) ProtoMessage() {}
 
 func (x *CreateCheckpointResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[29]
+	mi := &file_reparto_v1_admin_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2665,7 +3609,7 @@ func (x *CreateCheckpointResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateCheckpointResponse.ProtoReflect.Descriptor instead.
 func (*CreateCheckpointResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{29}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *CreateCheckpointResponse) GetDirectory() string {
@@ -2689,7 +3633,7 @@ type ListTextPeersRequest struct {
 
 func (x *ListTextPeersRequest) Reset() {
 	*x = ListTextPeersRequest{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[30]
+	mi := &file_reparto_v1_admin_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2701,7 +3645,7 @@ func (x *ListTextPeersRequest) String() string {
 func (*ListTextPeersRequest) ProtoMessage() {}
 
 func (x *ListTextPeersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[30]
+	mi := &file_reparto_v1_admin_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2714,7 +3658,7 @@ func (x *ListTextPeersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTextPeersRequest.ProtoReflect.Descriptor instead.
 func (*ListTextPeersRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{30}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *ListTextPeersRequest) GetPageSize() int32 {
@@ -2751,7 +3695,7 @@ type ListTextPeersResponse struct {
 
 func (x *ListTextPeersResponse) Reset() {
 	*x = ListTextPeersResponse{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[31]
+	mi := &file_reparto_v1_admin_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2763,7 +3707,7 @@ func (x *ListTextPeersResponse) String() string {
 func (*ListTextPeersResponse) ProtoMessage() {}
 
 func (x *ListTextPeersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[31]
+	mi := &file_reparto_v1_admin_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2776,7 +3720,7 @@ func (x *ListTextPeersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTextPeersResponse.ProtoReflect.Descriptor instead.
 func (*ListTextPeersResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{31}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *ListTextPeersResponse) GetTextPeers() []*TextPeer {
@@ -2826,7 +3770,7 @@ type TextPeer struct {
 
 func (x *TextPeer) Reset() {
 	*x = TextPeer{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[32]
+	mi := &file_reparto_v1_admin_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2838,7 +3782,7 @@ func (x *TextPeer) String() string {
 func (*TextPeer) ProtoMessage() {}
 
 func (x *TextPeer) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[32]
+	mi := &file_reparto_v1_admin_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2851,7 +3795,7 @@ func (x *TextPeer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TextPeer.ProtoReflect.Descriptor instead.
 func (*TextPeer) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{32}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *TextPeer) GetAdapterId() string {
@@ -2926,7 +3870,7 @@ type ReportTextPeersRequest struct {
 
 func (x *ReportTextPeersRequest) Reset() {
 	*x = ReportTextPeersRequest{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[33]
+	mi := &file_reparto_v1_admin_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2938,7 +3882,7 @@ func (x *ReportTextPeersRequest) String() string {
 func (*ReportTextPeersRequest) ProtoMessage() {}
 
 func (x *ReportTextPeersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[33]
+	mi := &file_reparto_v1_admin_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2951,7 +3895,7 @@ func (x *ReportTextPeersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportTextPeersRequest.ProtoReflect.Descriptor instead.
 func (*ReportTextPeersRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{33}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *ReportTextPeersRequest) GetAdapterId() string {
@@ -2983,7 +3927,7 @@ type ReportTextPeersResponse struct {
 
 func (x *ReportTextPeersResponse) Reset() {
 	*x = ReportTextPeersResponse{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[34]
+	mi := &file_reparto_v1_admin_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2995,7 +3939,7 @@ func (x *ReportTextPeersResponse) String() string {
 func (*ReportTextPeersResponse) ProtoMessage() {}
 
 func (x *ReportTextPeersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[34]
+	mi := &file_reparto_v1_admin_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3008,7 +3952,7 @@ func (x *ReportTextPeersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportTextPeersResponse.ProtoReflect.Descriptor instead.
 func (*ReportTextPeersResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{34}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{43}
 }
 
 type GetServerInfoRequest struct {
@@ -3023,7 +3967,7 @@ type GetServerInfoRequest struct {
 
 func (x *GetServerInfoRequest) Reset() {
 	*x = GetServerInfoRequest{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[35]
+	mi := &file_reparto_v1_admin_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3035,7 +3979,7 @@ func (x *GetServerInfoRequest) String() string {
 func (*GetServerInfoRequest) ProtoMessage() {}
 
 func (x *GetServerInfoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[35]
+	mi := &file_reparto_v1_admin_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3048,7 +3992,7 @@ func (x *GetServerInfoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetServerInfoRequest.ProtoReflect.Descriptor instead.
 func (*GetServerInfoRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{35}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *GetServerInfoRequest) GetCluster() bool {
@@ -3157,7 +4101,7 @@ type GetServerInfoResponse struct {
 
 func (x *GetServerInfoResponse) Reset() {
 	*x = GetServerInfoResponse{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[36]
+	mi := &file_reparto_v1_admin_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3169,7 +4113,7 @@ func (x *GetServerInfoResponse) String() string {
 func (*GetServerInfoResponse) ProtoMessage() {}
 
 func (x *GetServerInfoResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[36]
+	mi := &file_reparto_v1_admin_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3182,7 +4126,7 @@ func (x *GetServerInfoResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetServerInfoResponse.ProtoReflect.Descriptor instead.
 func (*GetServerInfoResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{36}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *GetServerInfoResponse) GetVersion() string {
@@ -3360,7 +4304,7 @@ type AuthWarning struct {
 
 func (x *AuthWarning) Reset() {
 	*x = AuthWarning{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[37]
+	mi := &file_reparto_v1_admin_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3372,7 +4316,7 @@ func (x *AuthWarning) String() string {
 func (*AuthWarning) ProtoMessage() {}
 
 func (x *AuthWarning) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[37]
+	mi := &file_reparto_v1_admin_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3385,7 +4329,7 @@ func (x *AuthWarning) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuthWarning.ProtoReflect.Descriptor instead.
 func (*AuthWarning) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{37}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *AuthWarning) GetPrincipal() string {
@@ -3430,7 +4374,7 @@ type Stall struct {
 
 func (x *Stall) Reset() {
 	*x = Stall{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[38]
+	mi := &file_reparto_v1_admin_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3442,7 +4386,7 @@ func (x *Stall) String() string {
 func (*Stall) ProtoMessage() {}
 
 func (x *Stall) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[38]
+	mi := &file_reparto_v1_admin_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3455,7 +4399,7 @@ func (x *Stall) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stall.ProtoReflect.Descriptor instead.
 func (*Stall) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{38}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *Stall) GetKind() string {
@@ -3527,7 +4471,7 @@ type ServerLimits struct {
 
 func (x *ServerLimits) Reset() {
 	*x = ServerLimits{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[39]
+	mi := &file_reparto_v1_admin_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3539,7 +4483,7 @@ func (x *ServerLimits) String() string {
 func (*ServerLimits) ProtoMessage() {}
 
 func (x *ServerLimits) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[39]
+	mi := &file_reparto_v1_admin_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3552,7 +4496,7 @@ func (x *ServerLimits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServerLimits.ProtoReflect.Descriptor instead.
 func (*ServerLimits) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{39}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *ServerLimits) GetMaxPayloadBytes() int64 {
@@ -3647,7 +4591,7 @@ type GetSettingsRequest struct {
 
 func (x *GetSettingsRequest) Reset() {
 	*x = GetSettingsRequest{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[40]
+	mi := &file_reparto_v1_admin_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3659,7 +4603,7 @@ func (x *GetSettingsRequest) String() string {
 func (*GetSettingsRequest) ProtoMessage() {}
 
 func (x *GetSettingsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[40]
+	mi := &file_reparto_v1_admin_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3672,7 +4616,7 @@ func (x *GetSettingsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSettingsRequest.ProtoReflect.Descriptor instead.
 func (*GetSettingsRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{40}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{49}
 }
 
 type GetSettingsResponse struct {
@@ -3687,7 +4631,7 @@ type GetSettingsResponse struct {
 
 func (x *GetSettingsResponse) Reset() {
 	*x = GetSettingsResponse{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[41]
+	mi := &file_reparto_v1_admin_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3699,7 +4643,7 @@ func (x *GetSettingsResponse) String() string {
 func (*GetSettingsResponse) ProtoMessage() {}
 
 func (x *GetSettingsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[41]
+	mi := &file_reparto_v1_admin_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3712,7 +4656,7 @@ func (x *GetSettingsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSettingsResponse.ProtoReflect.Descriptor instead.
 func (*GetSettingsResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{41}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *GetSettingsResponse) GetSettings() []*Setting {
@@ -3744,7 +4688,7 @@ type Setting struct {
 
 func (x *Setting) Reset() {
 	*x = Setting{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[42]
+	mi := &file_reparto_v1_admin_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3756,7 +4700,7 @@ func (x *Setting) String() string {
 func (*Setting) ProtoMessage() {}
 
 func (x *Setting) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[42]
+	mi := &file_reparto_v1_admin_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3769,7 +4713,7 @@ func (x *Setting) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Setting.ProtoReflect.Descriptor instead.
 func (*Setting) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{42}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *Setting) GetName() string {
@@ -3820,7 +4764,7 @@ type Principal struct {
 
 func (x *Principal) Reset() {
 	*x = Principal{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[43]
+	mi := &file_reparto_v1_admin_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3832,7 +4776,7 @@ func (x *Principal) String() string {
 func (*Principal) ProtoMessage() {}
 
 func (x *Principal) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[43]
+	mi := &file_reparto_v1_admin_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3845,7 +4789,7 @@ func (x *Principal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Principal.ProtoReflect.Descriptor instead.
 func (*Principal) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{43}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *Principal) GetName() string {
@@ -3926,7 +4870,7 @@ type ListNodesRequest struct {
 
 func (x *ListNodesRequest) Reset() {
 	*x = ListNodesRequest{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[44]
+	mi := &file_reparto_v1_admin_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3938,7 +4882,7 @@ func (x *ListNodesRequest) String() string {
 func (*ListNodesRequest) ProtoMessage() {}
 
 func (x *ListNodesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[44]
+	mi := &file_reparto_v1_admin_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3951,7 +4895,7 @@ func (x *ListNodesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNodesRequest.ProtoReflect.Descriptor instead.
 func (*ListNodesRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{44}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{53}
 }
 
 type ListNodesResponse struct {
@@ -3966,7 +4910,7 @@ type ListNodesResponse struct {
 
 func (x *ListNodesResponse) Reset() {
 	*x = ListNodesResponse{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[45]
+	mi := &file_reparto_v1_admin_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3978,7 +4922,7 @@ func (x *ListNodesResponse) String() string {
 func (*ListNodesResponse) ProtoMessage() {}
 
 func (x *ListNodesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[45]
+	mi := &file_reparto_v1_admin_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3991,7 +4935,7 @@ func (x *ListNodesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNodesResponse.ProtoReflect.Descriptor instead.
 func (*ListNodesResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{45}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *ListNodesResponse) GetNodes() []*Node {
@@ -4036,7 +4980,7 @@ type Node struct {
 
 func (x *Node) Reset() {
 	*x = Node{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[46]
+	mi := &file_reparto_v1_admin_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4048,7 +4992,7 @@ func (x *Node) String() string {
 func (*Node) ProtoMessage() {}
 
 func (x *Node) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[46]
+	mi := &file_reparto_v1_admin_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4061,7 +5005,7 @@ func (x *Node) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Node.ProtoReflect.Descriptor instead.
 func (*Node) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{46}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *Node) GetName() string {
@@ -4154,7 +5098,7 @@ type NodeLink struct {
 
 func (x *NodeLink) Reset() {
 	*x = NodeLink{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[47]
+	mi := &file_reparto_v1_admin_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4166,7 +5110,7 @@ func (x *NodeLink) String() string {
 func (*NodeLink) ProtoMessage() {}
 
 func (x *NodeLink) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[47]
+	mi := &file_reparto_v1_admin_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4179,7 +5123,7 @@ func (x *NodeLink) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeLink.ProtoReflect.Descriptor instead.
 func (*NodeLink) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{47}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *NodeLink) GetConnected() bool {
@@ -4257,7 +5201,7 @@ type Journal struct {
 
 func (x *Journal) Reset() {
 	*x = Journal{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[48]
+	mi := &file_reparto_v1_admin_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4269,7 +5213,7 @@ func (x *Journal) String() string {
 func (*Journal) ProtoMessage() {}
 
 func (x *Journal) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[48]
+	mi := &file_reparto_v1_admin_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4282,7 +5226,7 @@ func (x *Journal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Journal.ProtoReflect.Descriptor instead.
 func (*Journal) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{48}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *Journal) GetId() uint32 {
@@ -4351,7 +5295,7 @@ const file_reparto_v1_admin_proto_rawDesc = "" +
 	"\x06losses\x18\x03 \x01(\x05R\x06losses\x12=\n" +
 	"\rlast_lost_ago\x18\x04 \x01(\v2\x19.google.protobuf.DurationR\vlastLostAgo\x12\x16\n" +
 	"\x06reason\x18\x05 \x01(\tR\x06reason\x12\x12\n" +
-	"\x04node\x18\x14 \x01(\tR\x04node\"\xb6\x06\n" +
+	"\x04node\x18\x14 \x01(\tR\x04node\"\xe9\x06\n" +
 	"\x06Worker\x12\x1b\n" +
 	"\tworker_id\x18\x01 \x01(\tR\bworkerId\x12\x1d\n" +
 	"\n" +
@@ -4378,10 +5322,81 @@ const file_reparto_v1_admin_proto_rawDesc = "" +
 	"\x11failing_functions\x18\x12 \x03(\tR\x10failingFunctions\x12\x1d\n" +
 	"\n" +
 	"held_slots\x18\x13 \x01(\x05R\theldSlots\x12\x12\n" +
-	"\x04node\x18\x14 \x01(\tR\x04node\x1a9\n" +
+	"\x04node\x18\x14 \x01(\tR\x04node\x121\n" +
+	"\x06recent\x18\x15 \x03(\v2\x19.reparto.v1.WorkerFiguresR\x06recent\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x88\x02\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xaf\x02\n" +
+	"\rWorkerFigures\x12\x1a\n" +
+	"\bfunction\x18\x01 \x01(\tR\bfunction\x12\x14\n" +
+	"\x05tasks\x18\x02 \x01(\x03R\x05tasks\x12\x14\n" +
+	"\x05share\x18\x03 \x01(\x01R\x05share\x12\x16\n" +
+	"\x06errors\x18\x04 \x01(\x03R\x06errors\x124\n" +
+	"\brun_time\x18\x05 \x01(\v2\x19.google.protobuf.DurationR\arunTime\x12!\n" +
+	"\ftimes_median\x18\x06 \x01(\x01R\vtimesMedian\x12-\n" +
+	"\aconcern\x18\a \x01(\x0e2\x13.reparto.v1.ConcernR\aconcern\x126\n" +
+	"\n" +
+	"last_error\x18\b \x01(\v2\x17.reparto.v1.RecentErrorR\tlastError\"\xa8\x01\n" +
+	"\vRecentError\x12\x16\n" +
+	"\x06reason\x18\x01 \x01(\tR\x06reason\x12\x1d\n" +
+	"\n" +
+	"error_type\x18\x02 \x01(\tR\terrorType\x12\x18\n" +
+	"\amessage\x18\x03 \x01(\tR\amessage\x12\x1b\n" +
+	"\tworker_id\x18\x04 \x01(\tR\bworkerId\x12+\n" +
+	"\x03ago\x18\x05 \x01(\v2\x19.google.protobuf.DurationR\x03ago\"c\n" +
+	"\x0eGetPoolRequest\x12\x1a\n" +
+	"\bfunction\x18\x01 \x01(\tR\bfunction\x12\x1b\n" +
+	"\tpage_size\x18\x02 \x01(\x05R\bpageSize\x12\x18\n" +
+	"\acluster\x18\x14 \x01(\bR\acluster\"\xc6\x01\n" +
+	"\x0fGetPoolResponse\x12,\n" +
+	"\aworkers\x18\x01 \x03(\v2\x12.reparto.v1.WorkerR\aworkers\x12#\n" +
+	"\rtotal_workers\x18\x02 \x01(\x03R\ftotalWorkers\x12.\n" +
+	"\x06errors\x18\x03 \x03(\v2\x16.reparto.v1.CallErrorsR\x06errors\x120\n" +
+	"\bcoverage\x18\x14 \x01(\v2\x14.reparto.v1.CoverageR\bcoverage\"\xce\x01\n" +
+	"\n" +
+	"CallErrors\x121\n" +
+	"\aoutcome\x18\x01 \x01(\x0e2\x17.reparto.v1.CallOutcomeR\aoutcome\x12\x14\n" +
+	"\x05count\x18\x02 \x01(\x03R\x05count\x126\n" +
+	"\tfirst_ago\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\bfirstAgo\x12+\n" +
+	"\x04last\x18\x04 \x01(\v2\x17.reparto.v1.RecentErrorR\x04last\x12\x12\n" +
+	"\x04node\x18\x14 \x01(\tR\x04node\"\xf4\x01\n" +
+	"\tCallRates\x12\x1c\n" +
+	"\tsucceeded\x18\x01 \x01(\x01R\tsucceeded\x12\x1a\n" +
+	"\brejected\x18\x02 \x01(\x01R\brejected\x12\x16\n" +
+	"\x06failed\x18\x03 \x01(\x01R\x06failed\x12\x1b\n" +
+	"\ttimed_out\x18\x04 \x01(\x01R\btimedOut\x12\x1f\n" +
+	"\vnot_started\x18\x05 \x01(\x01R\n" +
+	"notStarted\x12\x18\n" +
+	"\arefused\x18\x06 \x01(\x01R\arefused\x12\x1f\n" +
+	"\vcaller_left\x18\a \x01(\x01R\n" +
+	"callerLeft\x12\x1c\n" +
+	"\tcancelled\x18\b \x01(\x01R\tcancelled\"3\n" +
+	"\x17ListPoolProblemsRequest\x12\x18\n" +
+	"\acluster\x18\x14 \x01(\bR\acluster\"\x9f\x01\n" +
+	"\x18ListPoolProblemsResponse\x123\n" +
+	"\bproblems\x18\x01 \x03(\v2\x17.reparto.v1.PoolProblemR\bproblems\x12\x1c\n" +
+	"\ttruncated\x18\x02 \x01(\bR\ttruncated\x120\n" +
+	"\bcoverage\x18\x14 \x01(\v2\x14.reparto.v1.CoverageR\bcoverage\"\xb3\x04\n" +
+	"\vPoolProblem\x12\x12\n" +
+	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x1a\n" +
+	"\bfunction\x18\x02 \x01(\tR\bfunction\x12\x1b\n" +
+	"\tworker_id\x18\x03 \x01(\tR\bworkerId\x12\x18\n" +
+	"\aproblem\x18\x04 \x01(\tR\aproblem\x12\x16\n" +
+	"\x06remedy\x18\x05 \x01(\tR\x06remedy\x12\x18\n" +
+	"\acommand\x18\x06 \x01(\tR\acommand\x121\n" +
+	"\x06waited\x18\a \x01(\v2\x19.google.protobuf.DurationR\x06waited\x12$\n" +
+	"\x0ecaller_hung_up\x18\b \x01(\bR\fcallerHungUp\x12\x14\n" +
+	"\x05slots\x18\t \x01(\x05R\x05slots\x128\n" +
+	"\n" +
+	"took_alone\x18\n" +
+	" \x01(\v2\x19.google.protobuf.DurationR\ttookAlone\x12:\n" +
+	"\vtook_lately\x18\v \x01(\v2\x19.google.protobuf.DurationR\n" +
+	"tookLately\x124\n" +
+	"\bmax_wait\x18\f \x01(\v2\x19.google.protobuf.DurationR\amaxWait\x12$\n" +
+	"\x0elimits_in_file\x18\r \x01(\bR\flimitsInFile\x126\n" +
+	"\n" +
+	"last_error\x18\x0e \x01(\v2\x17.reparto.v1.RecentErrorR\tlastError\x12\x12\n" +
+	"\x04node\x18\x14 \x01(\tR\x04node\"\x88\x02\n" +
 	"\aRunning\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12\x1a\n" +
 	"\bfunction\x18\x02 \x01(\tR\bfunction\x12\x18\n" +
@@ -4400,7 +5415,7 @@ const file_reparto_v1_admin_proto_rawDesc = "" +
 	"\tfunctions\x18\x01 \x03(\v2\x14.reparto.v1.FunctionR\tfunctions\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x12#\n" +
 	"\rmissing_nodes\x18\x03 \x03(\tR\fmissingNodes\x120\n" +
-	"\bcoverage\x18\x14 \x01(\v2\x14.reparto.v1.CoverageR\bcoverage\"\x8a\x06\n" +
+	"\bcoverage\x18\x14 \x01(\v2\x14.reparto.v1.CoverageR\bcoverage\"\xb7\x06\n" +
 	"\bFunction\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\aworkers\x18\x02 \x01(\x05R\aworkers\x12\x1d\n" +
@@ -4427,7 +5442,8 @@ const file_reparto_v1_admin_proto_rawDesc = "" +
 	"\x04lost\x18\x14 \x01(\x03R\x04lost\x122\n" +
 	"\x06limits\x18\x1e \x01(\v2\x1a.reparto.v1.FunctionLimitsR\x06limits\x12\x12\n" +
 	"\x04keys\x18\x1f \x01(\x03R\x04keys\x12\x18\n" +
-	"\alimited\x18  \x01(\x03R\alimited\"y\n" +
+	"\alimited\x18  \x01(\x03R\alimited\x12+\n" +
+	"\x05calls\x18! \x01(\v2\x15.reparto.v1.CallRatesR\x05calls\"y\n" +
 	"\aLatency\x12\x14\n" +
 	"\x05count\x18\x01 \x01(\x03R\x05count\x12+\n" +
 	"\x03p50\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x03p50\x12+\n" +
@@ -4659,7 +5675,23 @@ const file_reparto_v1_admin_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\x05R\x05value:\x028\x01\"/\n" +
 	"\aJournal\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\rR\x02id\x12\x14\n" +
-	"\x05epoch\x18\x02 \x01(\rR\x05epoch*g\n" +
+	"\x05epoch\x18\x02 \x01(\rR\x05epoch*p\n" +
+	"\aConcern\x12\x17\n" +
+	"\x13CONCERN_UNSPECIFIED\x10\x00\x12\x10\n" +
+	"\fCONCERN_SLOW\x10\x01\x12\x12\n" +
+	"\x0eCONCERN_ERRORS\x10\x02\x12\x11\n" +
+	"\rCONCERN_STUCK\x10\x03\x12\x13\n" +
+	"\x0fCONCERN_FAILING\x10\x04*\x89\x02\n" +
+	"\vCallOutcome\x12\x1c\n" +
+	"\x18CALL_OUTCOME_UNSPECIFIED\x10\x00\x12\x1a\n" +
+	"\x16CALL_OUTCOME_SUCCEEDED\x10\x01\x12\x19\n" +
+	"\x15CALL_OUTCOME_REJECTED\x10\x02\x12\x17\n" +
+	"\x13CALL_OUTCOME_FAILED\x10\x03\x12\x1a\n" +
+	"\x16CALL_OUTCOME_TIMED_OUT\x10\x04\x12\x1c\n" +
+	"\x18CALL_OUTCOME_NOT_STARTED\x10\x05\x12\x18\n" +
+	"\x14CALL_OUTCOME_REFUSED\x10\x06\x12\x1c\n" +
+	"\x18CALL_OUTCOME_CALLER_LEFT\x10\a\x12\x1a\n" +
+	"\x16CALL_OUTCOME_CANCELLED\x10\b*g\n" +
 	"\aBalance\x12\x17\n" +
 	"\x13BALANCE_UNSPECIFIED\x10\x00\x12\x16\n" +
 	"\x12BALANCE_LEAST_BUSY\x10\x01\x12\x12\n" +
@@ -4685,10 +5717,12 @@ const file_reparto_v1_admin_proto_rawDesc = "" +
 	"\fTextPeerKind\x12\x1e\n" +
 	"\x1aTEXT_PEER_KIND_UNSPECIFIED\x10\x00\x12\x19\n" +
 	"\x15TEXT_PEER_KIND_CLIENT\x10\x01\x12\x19\n" +
-	"\x15TEXT_PEER_KIND_WORKER\x10\x022\x9a\v\n" +
+	"\x15TEXT_PEER_KIND_WORKER\x10\x022\xdd\f\n" +
 	"\fAdminService\x12^\n" +
 	"\vListWorkers\x12\x1e.reparto.v1.ListWorkersRequest\x1a\x1f.reparto.v1.ListWorkersResponse\"\x0e\xf2\xf1(\aobserve\x90\x02\x01\x12d\n" +
-	"\rListFunctions\x12 .reparto.v1.ListFunctionsRequest\x1a!.reparto.v1.ListFunctionsResponse\"\x0e\xf2\xf1(\aobserve\x90\x02\x01\x12d\n" +
+	"\rListFunctions\x12 .reparto.v1.ListFunctionsRequest\x1a!.reparto.v1.ListFunctionsResponse\"\x0e\xf2\xf1(\aobserve\x90\x02\x01\x12R\n" +
+	"\aGetPool\x12\x1a.reparto.v1.GetPoolRequest\x1a\x1b.reparto.v1.GetPoolResponse\"\x0e\xf2\xf1(\aobserve\x90\x02\x01\x12m\n" +
+	"\x10ListPoolProblems\x12#.reparto.v1.ListPoolProblemsRequest\x1a$.reparto.v1.ListPoolProblemsResponse\"\x0e\xf2\xf1(\aobserve\x90\x02\x01\x12d\n" +
 	"\rGetServerInfo\x12 .reparto.v1.GetServerInfoRequest\x1a!.reparto.v1.GetServerInfoResponse\"\x0e\xf2\xf1(\aanybody\x90\x02\x01\x12d\n" +
 	"\rPauseFunction\x12 .reparto.v1.PauseFunctionRequest\x1a!.reparto.v1.PauseFunctionResponse\"\x0e\xf2\xf1(\n" +
 	"administer\x12g\n" +
@@ -4721,176 +5755,210 @@ func file_reparto_v1_admin_proto_rawDescGZIP() []byte {
 	return file_reparto_v1_admin_proto_rawDescData
 }
 
-var file_reparto_v1_admin_proto_enumTypes = make([]protoimpl.EnumInfo, 6)
-var file_reparto_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 52)
+var file_reparto_v1_admin_proto_enumTypes = make([]protoimpl.EnumInfo, 8)
+var file_reparto_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 61)
 var file_reparto_v1_admin_proto_goTypes = []any{
-	(Balance)(0),                       // 0: reparto.v1.Balance
-	(Scope)(0),                         // 1: reparto.v1.Scope
-	(KeyOrder)(0),                      // 2: reparto.v1.KeyOrder
-	(OnLimit)(0),                       // 3: reparto.v1.OnLimit
-	(Admit)(0),                         // 4: reparto.v1.Admit
-	(TextPeerKind)(0),                  // 5: reparto.v1.TextPeerKind
-	(*Coverage)(nil),                   // 6: reparto.v1.Coverage
-	(*ListWorkersRequest)(nil),         // 7: reparto.v1.ListWorkersRequest
-	(*ListWorkersResponse)(nil),        // 8: reparto.v1.ListWorkersResponse
-	(*CrashLoop)(nil),                  // 9: reparto.v1.CrashLoop
-	(*Worker)(nil),                     // 10: reparto.v1.Worker
-	(*Running)(nil),                    // 11: reparto.v1.Running
-	(*ListFunctionsRequest)(nil),       // 12: reparto.v1.ListFunctionsRequest
-	(*ListFunctionsResponse)(nil),      // 13: reparto.v1.ListFunctionsResponse
-	(*Function)(nil),                   // 14: reparto.v1.Function
-	(*Latency)(nil),                    // 15: reparto.v1.Latency
-	(*PauseFunctionRequest)(nil),       // 16: reparto.v1.PauseFunctionRequest
-	(*PauseFunctionResponse)(nil),      // 17: reparto.v1.PauseFunctionResponse
-	(*ResumeFunctionRequest)(nil),      // 18: reparto.v1.ResumeFunctionRequest
-	(*ResumeFunctionResponse)(nil),     // 19: reparto.v1.ResumeFunctionResponse
-	(*FunctionLimits)(nil),             // 20: reparto.v1.FunctionLimits
-	(*KeyMaxRunning)(nil),              // 21: reparto.v1.KeyMaxRunning
-	(*KeyRate)(nil),                    // 22: reparto.v1.KeyRate
-	(*Rate)(nil),                       // 23: reparto.v1.Rate
-	(*KeyWeight)(nil),                  // 24: reparto.v1.KeyWeight
-	(*SetFunctionLimitsRequest)(nil),   // 25: reparto.v1.SetFunctionLimitsRequest
-	(*SetFunctionLimitsResponse)(nil),  // 26: reparto.v1.SetFunctionLimitsResponse
-	(*GetFunctionLimitsRequest)(nil),   // 27: reparto.v1.GetFunctionLimitsRequest
-	(*GetFunctionLimitsResponse)(nil),  // 28: reparto.v1.GetFunctionLimitsResponse
-	(*ListKeysRequest)(nil),            // 29: reparto.v1.ListKeysRequest
-	(*ListKeysResponse)(nil),           // 30: reparto.v1.ListKeysResponse
-	(*Key)(nil),                        // 31: reparto.v1.Key
-	(*DrainWorkerRequest)(nil),         // 32: reparto.v1.DrainWorkerRequest
-	(*DrainWorkerResponse)(nil),        // 33: reparto.v1.DrainWorkerResponse
-	(*CreateCheckpointRequest)(nil),    // 34: reparto.v1.CreateCheckpointRequest
-	(*CreateCheckpointResponse)(nil),   // 35: reparto.v1.CreateCheckpointResponse
-	(*ListTextPeersRequest)(nil),       // 36: reparto.v1.ListTextPeersRequest
-	(*ListTextPeersResponse)(nil),      // 37: reparto.v1.ListTextPeersResponse
-	(*TextPeer)(nil),                   // 38: reparto.v1.TextPeer
-	(*ReportTextPeersRequest)(nil),     // 39: reparto.v1.ReportTextPeersRequest
-	(*ReportTextPeersResponse)(nil),    // 40: reparto.v1.ReportTextPeersResponse
-	(*GetServerInfoRequest)(nil),       // 41: reparto.v1.GetServerInfoRequest
-	(*GetServerInfoResponse)(nil),      // 42: reparto.v1.GetServerInfoResponse
-	(*AuthWarning)(nil),                // 43: reparto.v1.AuthWarning
-	(*Stall)(nil),                      // 44: reparto.v1.Stall
-	(*ServerLimits)(nil),               // 45: reparto.v1.ServerLimits
-	(*GetSettingsRequest)(nil),         // 46: reparto.v1.GetSettingsRequest
-	(*GetSettingsResponse)(nil),        // 47: reparto.v1.GetSettingsResponse
-	(*Setting)(nil),                    // 48: reparto.v1.Setting
-	(*Principal)(nil),                  // 49: reparto.v1.Principal
-	(*ListNodesRequest)(nil),           // 50: reparto.v1.ListNodesRequest
-	(*ListNodesResponse)(nil),          // 51: reparto.v1.ListNodesResponse
-	(*Node)(nil),                       // 52: reparto.v1.Node
-	(*NodeLink)(nil),                   // 53: reparto.v1.NodeLink
-	(*Journal)(nil),                    // 54: reparto.v1.Journal
-	nil,                                // 55: reparto.v1.Worker.LabelsEntry
-	nil,                                // 56: reparto.v1.GetServerInfoResponse.MissingForAdoptionEntry
-	nil,                                // 57: reparto.v1.NodeLink.FreeSlotsEntry
-	(*durationpb.Duration)(nil),        // 58: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil),      // 59: google.protobuf.Timestamp
-	(*descriptorpb.MethodOptions)(nil), // 60: google.protobuf.MethodOptions
+	(Concern)(0),                       // 0: reparto.v1.Concern
+	(CallOutcome)(0),                   // 1: reparto.v1.CallOutcome
+	(Balance)(0),                       // 2: reparto.v1.Balance
+	(Scope)(0),                         // 3: reparto.v1.Scope
+	(KeyOrder)(0),                      // 4: reparto.v1.KeyOrder
+	(OnLimit)(0),                       // 5: reparto.v1.OnLimit
+	(Admit)(0),                         // 6: reparto.v1.Admit
+	(TextPeerKind)(0),                  // 7: reparto.v1.TextPeerKind
+	(*Coverage)(nil),                   // 8: reparto.v1.Coverage
+	(*ListWorkersRequest)(nil),         // 9: reparto.v1.ListWorkersRequest
+	(*ListWorkersResponse)(nil),        // 10: reparto.v1.ListWorkersResponse
+	(*CrashLoop)(nil),                  // 11: reparto.v1.CrashLoop
+	(*Worker)(nil),                     // 12: reparto.v1.Worker
+	(*WorkerFigures)(nil),              // 13: reparto.v1.WorkerFigures
+	(*RecentError)(nil),                // 14: reparto.v1.RecentError
+	(*GetPoolRequest)(nil),             // 15: reparto.v1.GetPoolRequest
+	(*GetPoolResponse)(nil),            // 16: reparto.v1.GetPoolResponse
+	(*CallErrors)(nil),                 // 17: reparto.v1.CallErrors
+	(*CallRates)(nil),                  // 18: reparto.v1.CallRates
+	(*ListPoolProblemsRequest)(nil),    // 19: reparto.v1.ListPoolProblemsRequest
+	(*ListPoolProblemsResponse)(nil),   // 20: reparto.v1.ListPoolProblemsResponse
+	(*PoolProblem)(nil),                // 21: reparto.v1.PoolProblem
+	(*Running)(nil),                    // 22: reparto.v1.Running
+	(*ListFunctionsRequest)(nil),       // 23: reparto.v1.ListFunctionsRequest
+	(*ListFunctionsResponse)(nil),      // 24: reparto.v1.ListFunctionsResponse
+	(*Function)(nil),                   // 25: reparto.v1.Function
+	(*Latency)(nil),                    // 26: reparto.v1.Latency
+	(*PauseFunctionRequest)(nil),       // 27: reparto.v1.PauseFunctionRequest
+	(*PauseFunctionResponse)(nil),      // 28: reparto.v1.PauseFunctionResponse
+	(*ResumeFunctionRequest)(nil),      // 29: reparto.v1.ResumeFunctionRequest
+	(*ResumeFunctionResponse)(nil),     // 30: reparto.v1.ResumeFunctionResponse
+	(*FunctionLimits)(nil),             // 31: reparto.v1.FunctionLimits
+	(*KeyMaxRunning)(nil),              // 32: reparto.v1.KeyMaxRunning
+	(*KeyRate)(nil),                    // 33: reparto.v1.KeyRate
+	(*Rate)(nil),                       // 34: reparto.v1.Rate
+	(*KeyWeight)(nil),                  // 35: reparto.v1.KeyWeight
+	(*SetFunctionLimitsRequest)(nil),   // 36: reparto.v1.SetFunctionLimitsRequest
+	(*SetFunctionLimitsResponse)(nil),  // 37: reparto.v1.SetFunctionLimitsResponse
+	(*GetFunctionLimitsRequest)(nil),   // 38: reparto.v1.GetFunctionLimitsRequest
+	(*GetFunctionLimitsResponse)(nil),  // 39: reparto.v1.GetFunctionLimitsResponse
+	(*ListKeysRequest)(nil),            // 40: reparto.v1.ListKeysRequest
+	(*ListKeysResponse)(nil),           // 41: reparto.v1.ListKeysResponse
+	(*Key)(nil),                        // 42: reparto.v1.Key
+	(*DrainWorkerRequest)(nil),         // 43: reparto.v1.DrainWorkerRequest
+	(*DrainWorkerResponse)(nil),        // 44: reparto.v1.DrainWorkerResponse
+	(*CreateCheckpointRequest)(nil),    // 45: reparto.v1.CreateCheckpointRequest
+	(*CreateCheckpointResponse)(nil),   // 46: reparto.v1.CreateCheckpointResponse
+	(*ListTextPeersRequest)(nil),       // 47: reparto.v1.ListTextPeersRequest
+	(*ListTextPeersResponse)(nil),      // 48: reparto.v1.ListTextPeersResponse
+	(*TextPeer)(nil),                   // 49: reparto.v1.TextPeer
+	(*ReportTextPeersRequest)(nil),     // 50: reparto.v1.ReportTextPeersRequest
+	(*ReportTextPeersResponse)(nil),    // 51: reparto.v1.ReportTextPeersResponse
+	(*GetServerInfoRequest)(nil),       // 52: reparto.v1.GetServerInfoRequest
+	(*GetServerInfoResponse)(nil),      // 53: reparto.v1.GetServerInfoResponse
+	(*AuthWarning)(nil),                // 54: reparto.v1.AuthWarning
+	(*Stall)(nil),                      // 55: reparto.v1.Stall
+	(*ServerLimits)(nil),               // 56: reparto.v1.ServerLimits
+	(*GetSettingsRequest)(nil),         // 57: reparto.v1.GetSettingsRequest
+	(*GetSettingsResponse)(nil),        // 58: reparto.v1.GetSettingsResponse
+	(*Setting)(nil),                    // 59: reparto.v1.Setting
+	(*Principal)(nil),                  // 60: reparto.v1.Principal
+	(*ListNodesRequest)(nil),           // 61: reparto.v1.ListNodesRequest
+	(*ListNodesResponse)(nil),          // 62: reparto.v1.ListNodesResponse
+	(*Node)(nil),                       // 63: reparto.v1.Node
+	(*NodeLink)(nil),                   // 64: reparto.v1.NodeLink
+	(*Journal)(nil),                    // 65: reparto.v1.Journal
+	nil,                                // 66: reparto.v1.Worker.LabelsEntry
+	nil,                                // 67: reparto.v1.GetServerInfoResponse.MissingForAdoptionEntry
+	nil,                                // 68: reparto.v1.NodeLink.FreeSlotsEntry
+	(*durationpb.Duration)(nil),        // 69: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil),      // 70: google.protobuf.Timestamp
+	(*descriptorpb.MethodOptions)(nil), // 71: google.protobuf.MethodOptions
 }
 var file_reparto_v1_admin_proto_depIdxs = []int32{
-	10, // 0: reparto.v1.ListWorkersResponse.workers:type_name -> reparto.v1.Worker
-	9,  // 1: reparto.v1.ListWorkersResponse.crash_loops:type_name -> reparto.v1.CrashLoop
-	6,  // 2: reparto.v1.ListWorkersResponse.coverage:type_name -> reparto.v1.Coverage
-	58, // 3: reparto.v1.CrashLoop.last_lost_ago:type_name -> google.protobuf.Duration
-	55, // 4: reparto.v1.Worker.labels:type_name -> reparto.v1.Worker.LabelsEntry
-	58, // 5: reparto.v1.Worker.connected_for:type_name -> google.protobuf.Duration
-	58, // 6: reparto.v1.Worker.last_heard_ago:type_name -> google.protobuf.Duration
-	11, // 7: reparto.v1.Worker.running:type_name -> reparto.v1.Running
-	58, // 8: reparto.v1.Worker.idle_for_store:type_name -> google.protobuf.Duration
-	58, // 9: reparto.v1.Running.running_for:type_name -> google.protobuf.Duration
-	14, // 10: reparto.v1.ListFunctionsResponse.functions:type_name -> reparto.v1.Function
-	6,  // 11: reparto.v1.ListFunctionsResponse.coverage:type_name -> reparto.v1.Coverage
-	58, // 12: reparto.v1.Function.oldest_age:type_name -> google.protobuf.Duration
-	15, // 13: reparto.v1.Function.dispatch_latency:type_name -> reparto.v1.Latency
-	15, // 14: reparto.v1.Function.run_time:type_name -> reparto.v1.Latency
-	20, // 15: reparto.v1.Function.limits:type_name -> reparto.v1.FunctionLimits
-	58, // 16: reparto.v1.Latency.p50:type_name -> google.protobuf.Duration
-	58, // 17: reparto.v1.Latency.p99:type_name -> google.protobuf.Duration
-	23, // 18: reparto.v1.FunctionLimits.rate:type_name -> reparto.v1.Rate
-	23, // 19: reparto.v1.FunctionLimits.key_rate:type_name -> reparto.v1.Rate
-	24, // 20: reparto.v1.FunctionLimits.key_weights:type_name -> reparto.v1.KeyWeight
-	3,  // 21: reparto.v1.FunctionLimits.on_limit:type_name -> reparto.v1.OnLimit
-	4,  // 22: reparto.v1.FunctionLimits.admit:type_name -> reparto.v1.Admit
-	1,  // 23: reparto.v1.FunctionLimits.scope:type_name -> reparto.v1.Scope
-	2,  // 24: reparto.v1.FunctionLimits.key_order:type_name -> reparto.v1.KeyOrder
-	58, // 25: reparto.v1.FunctionLimits.key_debounce:type_name -> google.protobuf.Duration
-	21, // 26: reparto.v1.FunctionLimits.key_max_running_for:type_name -> reparto.v1.KeyMaxRunning
-	22, // 27: reparto.v1.FunctionLimits.key_rate_for:type_name -> reparto.v1.KeyRate
-	58, // 28: reparto.v1.FunctionLimits.default_attempt_timeout:type_name -> google.protobuf.Duration
-	58, // 29: reparto.v1.FunctionLimits.default_retention:type_name -> google.protobuf.Duration
-	58, // 30: reparto.v1.FunctionLimits.key_debounce_max:type_name -> google.protobuf.Duration
-	0,  // 31: reparto.v1.FunctionLimits.balance:type_name -> reparto.v1.Balance
-	58, // 32: reparto.v1.FunctionLimits.max_wait:type_name -> google.protobuf.Duration
-	23, // 33: reparto.v1.KeyRate.rate:type_name -> reparto.v1.Rate
-	58, // 34: reparto.v1.Rate.per:type_name -> google.protobuf.Duration
-	20, // 35: reparto.v1.SetFunctionLimitsRequest.limits:type_name -> reparto.v1.FunctionLimits
-	20, // 36: reparto.v1.GetFunctionLimitsResponse.limits:type_name -> reparto.v1.FunctionLimits
-	31, // 37: reparto.v1.ListKeysResponse.keys:type_name -> reparto.v1.Key
-	6,  // 38: reparto.v1.ListKeysResponse.coverage:type_name -> reparto.v1.Coverage
-	58, // 39: reparto.v1.Key.next_token_in:type_name -> google.protobuf.Duration
-	58, // 40: reparto.v1.Key.oldest_age:type_name -> google.protobuf.Duration
-	6,  // 41: reparto.v1.DrainWorkerResponse.coverage:type_name -> reparto.v1.Coverage
-	38, // 42: reparto.v1.ListTextPeersResponse.text_peers:type_name -> reparto.v1.TextPeer
-	6,  // 43: reparto.v1.ListTextPeersResponse.coverage:type_name -> reparto.v1.Coverage
-	5,  // 44: reparto.v1.TextPeer.kind:type_name -> reparto.v1.TextPeerKind
-	58, // 45: reparto.v1.TextPeer.first_seen_ago:type_name -> google.protobuf.Duration
-	58, // 46: reparto.v1.TextPeer.last_seen_ago:type_name -> google.protobuf.Duration
-	38, // 47: reparto.v1.ReportTextPeersRequest.text_peers:type_name -> reparto.v1.TextPeer
-	58, // 48: reparto.v1.GetServerInfoResponse.uptime:type_name -> google.protobuf.Duration
-	45, // 49: reparto.v1.GetServerInfoResponse.limits:type_name -> reparto.v1.ServerLimits
-	59, // 50: reparto.v1.GetServerInfoResponse.time:type_name -> google.protobuf.Timestamp
-	49, // 51: reparto.v1.GetServerInfoResponse.caller:type_name -> reparto.v1.Principal
-	6,  // 52: reparto.v1.GetServerInfoResponse.coverage:type_name -> reparto.v1.Coverage
-	44, // 53: reparto.v1.GetServerInfoResponse.stalls:type_name -> reparto.v1.Stall
-	56, // 54: reparto.v1.GetServerInfoResponse.missing_for_adoption:type_name -> reparto.v1.GetServerInfoResponse.MissingForAdoptionEntry
-	43, // 55: reparto.v1.GetServerInfoResponse.auth_warnings:type_name -> reparto.v1.AuthWarning
-	58, // 56: reparto.v1.Stall.stalled_for:type_name -> google.protobuf.Duration
-	58, // 57: reparto.v1.ServerLimits.default_timeout:type_name -> google.protobuf.Duration
-	58, // 58: reparto.v1.ServerLimits.max_timeout:type_name -> google.protobuf.Duration
-	58, // 59: reparto.v1.ServerLimits.heartbeat_interval:type_name -> google.protobuf.Duration
-	58, // 60: reparto.v1.ServerLimits.reconnect_window:type_name -> google.protobuf.Duration
-	48, // 61: reparto.v1.GetSettingsResponse.settings:type_name -> reparto.v1.Setting
-	49, // 62: reparto.v1.GetSettingsResponse.principals:type_name -> reparto.v1.Principal
-	52, // 63: reparto.v1.ListNodesResponse.nodes:type_name -> reparto.v1.Node
-	58, // 64: reparto.v1.Node.last_beat_ago:type_name -> google.protobuf.Duration
-	54, // 65: reparto.v1.Node.journals:type_name -> reparto.v1.Journal
-	53, // 66: reparto.v1.Node.link:type_name -> reparto.v1.NodeLink
-	57, // 67: reparto.v1.NodeLink.free_slots:type_name -> reparto.v1.NodeLink.FreeSlotsEntry
-	58, // 68: reparto.v1.NodeLink.round_trip:type_name -> google.protobuf.Duration
-	58, // 69: reparto.v1.NodeLink.last_heard_ago:type_name -> google.protobuf.Duration
-	60, // 70: reparto.v1.admin_right:extendee -> google.protobuf.MethodOptions
-	7,  // 71: reparto.v1.AdminService.ListWorkers:input_type -> reparto.v1.ListWorkersRequest
-	12, // 72: reparto.v1.AdminService.ListFunctions:input_type -> reparto.v1.ListFunctionsRequest
-	41, // 73: reparto.v1.AdminService.GetServerInfo:input_type -> reparto.v1.GetServerInfoRequest
-	16, // 74: reparto.v1.AdminService.PauseFunction:input_type -> reparto.v1.PauseFunctionRequest
-	18, // 75: reparto.v1.AdminService.ResumeFunction:input_type -> reparto.v1.ResumeFunctionRequest
-	25, // 76: reparto.v1.AdminService.SetFunctionLimits:input_type -> reparto.v1.SetFunctionLimitsRequest
-	27, // 77: reparto.v1.AdminService.GetFunctionLimits:input_type -> reparto.v1.GetFunctionLimitsRequest
-	29, // 78: reparto.v1.AdminService.ListKeys:input_type -> reparto.v1.ListKeysRequest
-	32, // 79: reparto.v1.AdminService.DrainWorker:input_type -> reparto.v1.DrainWorkerRequest
-	34, // 80: reparto.v1.AdminService.CreateCheckpoint:input_type -> reparto.v1.CreateCheckpointRequest
-	50, // 81: reparto.v1.AdminService.ListNodes:input_type -> reparto.v1.ListNodesRequest
-	46, // 82: reparto.v1.AdminService.GetSettings:input_type -> reparto.v1.GetSettingsRequest
-	36, // 83: reparto.v1.AdminService.ListTextPeers:input_type -> reparto.v1.ListTextPeersRequest
-	39, // 84: reparto.v1.AdminService.ReportTextPeers:input_type -> reparto.v1.ReportTextPeersRequest
-	8,  // 85: reparto.v1.AdminService.ListWorkers:output_type -> reparto.v1.ListWorkersResponse
-	13, // 86: reparto.v1.AdminService.ListFunctions:output_type -> reparto.v1.ListFunctionsResponse
-	42, // 87: reparto.v1.AdminService.GetServerInfo:output_type -> reparto.v1.GetServerInfoResponse
-	17, // 88: reparto.v1.AdminService.PauseFunction:output_type -> reparto.v1.PauseFunctionResponse
-	19, // 89: reparto.v1.AdminService.ResumeFunction:output_type -> reparto.v1.ResumeFunctionResponse
-	26, // 90: reparto.v1.AdminService.SetFunctionLimits:output_type -> reparto.v1.SetFunctionLimitsResponse
-	28, // 91: reparto.v1.AdminService.GetFunctionLimits:output_type -> reparto.v1.GetFunctionLimitsResponse
-	30, // 92: reparto.v1.AdminService.ListKeys:output_type -> reparto.v1.ListKeysResponse
-	33, // 93: reparto.v1.AdminService.DrainWorker:output_type -> reparto.v1.DrainWorkerResponse
-	35, // 94: reparto.v1.AdminService.CreateCheckpoint:output_type -> reparto.v1.CreateCheckpointResponse
-	51, // 95: reparto.v1.AdminService.ListNodes:output_type -> reparto.v1.ListNodesResponse
-	47, // 96: reparto.v1.AdminService.GetSettings:output_type -> reparto.v1.GetSettingsResponse
-	37, // 97: reparto.v1.AdminService.ListTextPeers:output_type -> reparto.v1.ListTextPeersResponse
-	40, // 98: reparto.v1.AdminService.ReportTextPeers:output_type -> reparto.v1.ReportTextPeersResponse
-	85, // [85:99] is the sub-list for method output_type
-	71, // [71:85] is the sub-list for method input_type
-	71, // [71:71] is the sub-list for extension type_name
-	70, // [70:71] is the sub-list for extension extendee
-	0,  // [0:70] is the sub-list for field type_name
+	12,  // 0: reparto.v1.ListWorkersResponse.workers:type_name -> reparto.v1.Worker
+	11,  // 1: reparto.v1.ListWorkersResponse.crash_loops:type_name -> reparto.v1.CrashLoop
+	8,   // 2: reparto.v1.ListWorkersResponse.coverage:type_name -> reparto.v1.Coverage
+	69,  // 3: reparto.v1.CrashLoop.last_lost_ago:type_name -> google.protobuf.Duration
+	66,  // 4: reparto.v1.Worker.labels:type_name -> reparto.v1.Worker.LabelsEntry
+	69,  // 5: reparto.v1.Worker.connected_for:type_name -> google.protobuf.Duration
+	69,  // 6: reparto.v1.Worker.last_heard_ago:type_name -> google.protobuf.Duration
+	22,  // 7: reparto.v1.Worker.running:type_name -> reparto.v1.Running
+	69,  // 8: reparto.v1.Worker.idle_for_store:type_name -> google.protobuf.Duration
+	13,  // 9: reparto.v1.Worker.recent:type_name -> reparto.v1.WorkerFigures
+	69,  // 10: reparto.v1.WorkerFigures.run_time:type_name -> google.protobuf.Duration
+	0,   // 11: reparto.v1.WorkerFigures.concern:type_name -> reparto.v1.Concern
+	14,  // 12: reparto.v1.WorkerFigures.last_error:type_name -> reparto.v1.RecentError
+	69,  // 13: reparto.v1.RecentError.ago:type_name -> google.protobuf.Duration
+	12,  // 14: reparto.v1.GetPoolResponse.workers:type_name -> reparto.v1.Worker
+	17,  // 15: reparto.v1.GetPoolResponse.errors:type_name -> reparto.v1.CallErrors
+	8,   // 16: reparto.v1.GetPoolResponse.coverage:type_name -> reparto.v1.Coverage
+	1,   // 17: reparto.v1.CallErrors.outcome:type_name -> reparto.v1.CallOutcome
+	69,  // 18: reparto.v1.CallErrors.first_ago:type_name -> google.protobuf.Duration
+	14,  // 19: reparto.v1.CallErrors.last:type_name -> reparto.v1.RecentError
+	21,  // 20: reparto.v1.ListPoolProblemsResponse.problems:type_name -> reparto.v1.PoolProblem
+	8,   // 21: reparto.v1.ListPoolProblemsResponse.coverage:type_name -> reparto.v1.Coverage
+	69,  // 22: reparto.v1.PoolProblem.waited:type_name -> google.protobuf.Duration
+	69,  // 23: reparto.v1.PoolProblem.took_alone:type_name -> google.protobuf.Duration
+	69,  // 24: reparto.v1.PoolProblem.took_lately:type_name -> google.protobuf.Duration
+	69,  // 25: reparto.v1.PoolProblem.max_wait:type_name -> google.protobuf.Duration
+	14,  // 26: reparto.v1.PoolProblem.last_error:type_name -> reparto.v1.RecentError
+	69,  // 27: reparto.v1.Running.running_for:type_name -> google.protobuf.Duration
+	25,  // 28: reparto.v1.ListFunctionsResponse.functions:type_name -> reparto.v1.Function
+	8,   // 29: reparto.v1.ListFunctionsResponse.coverage:type_name -> reparto.v1.Coverage
+	69,  // 30: reparto.v1.Function.oldest_age:type_name -> google.protobuf.Duration
+	26,  // 31: reparto.v1.Function.dispatch_latency:type_name -> reparto.v1.Latency
+	26,  // 32: reparto.v1.Function.run_time:type_name -> reparto.v1.Latency
+	31,  // 33: reparto.v1.Function.limits:type_name -> reparto.v1.FunctionLimits
+	18,  // 34: reparto.v1.Function.calls:type_name -> reparto.v1.CallRates
+	69,  // 35: reparto.v1.Latency.p50:type_name -> google.protobuf.Duration
+	69,  // 36: reparto.v1.Latency.p99:type_name -> google.protobuf.Duration
+	34,  // 37: reparto.v1.FunctionLimits.rate:type_name -> reparto.v1.Rate
+	34,  // 38: reparto.v1.FunctionLimits.key_rate:type_name -> reparto.v1.Rate
+	35,  // 39: reparto.v1.FunctionLimits.key_weights:type_name -> reparto.v1.KeyWeight
+	5,   // 40: reparto.v1.FunctionLimits.on_limit:type_name -> reparto.v1.OnLimit
+	6,   // 41: reparto.v1.FunctionLimits.admit:type_name -> reparto.v1.Admit
+	3,   // 42: reparto.v1.FunctionLimits.scope:type_name -> reparto.v1.Scope
+	4,   // 43: reparto.v1.FunctionLimits.key_order:type_name -> reparto.v1.KeyOrder
+	69,  // 44: reparto.v1.FunctionLimits.key_debounce:type_name -> google.protobuf.Duration
+	32,  // 45: reparto.v1.FunctionLimits.key_max_running_for:type_name -> reparto.v1.KeyMaxRunning
+	33,  // 46: reparto.v1.FunctionLimits.key_rate_for:type_name -> reparto.v1.KeyRate
+	69,  // 47: reparto.v1.FunctionLimits.default_attempt_timeout:type_name -> google.protobuf.Duration
+	69,  // 48: reparto.v1.FunctionLimits.default_retention:type_name -> google.protobuf.Duration
+	69,  // 49: reparto.v1.FunctionLimits.key_debounce_max:type_name -> google.protobuf.Duration
+	2,   // 50: reparto.v1.FunctionLimits.balance:type_name -> reparto.v1.Balance
+	69,  // 51: reparto.v1.FunctionLimits.max_wait:type_name -> google.protobuf.Duration
+	34,  // 52: reparto.v1.KeyRate.rate:type_name -> reparto.v1.Rate
+	69,  // 53: reparto.v1.Rate.per:type_name -> google.protobuf.Duration
+	31,  // 54: reparto.v1.SetFunctionLimitsRequest.limits:type_name -> reparto.v1.FunctionLimits
+	31,  // 55: reparto.v1.GetFunctionLimitsResponse.limits:type_name -> reparto.v1.FunctionLimits
+	42,  // 56: reparto.v1.ListKeysResponse.keys:type_name -> reparto.v1.Key
+	8,   // 57: reparto.v1.ListKeysResponse.coverage:type_name -> reparto.v1.Coverage
+	69,  // 58: reparto.v1.Key.next_token_in:type_name -> google.protobuf.Duration
+	69,  // 59: reparto.v1.Key.oldest_age:type_name -> google.protobuf.Duration
+	8,   // 60: reparto.v1.DrainWorkerResponse.coverage:type_name -> reparto.v1.Coverage
+	49,  // 61: reparto.v1.ListTextPeersResponse.text_peers:type_name -> reparto.v1.TextPeer
+	8,   // 62: reparto.v1.ListTextPeersResponse.coverage:type_name -> reparto.v1.Coverage
+	7,   // 63: reparto.v1.TextPeer.kind:type_name -> reparto.v1.TextPeerKind
+	69,  // 64: reparto.v1.TextPeer.first_seen_ago:type_name -> google.protobuf.Duration
+	69,  // 65: reparto.v1.TextPeer.last_seen_ago:type_name -> google.protobuf.Duration
+	49,  // 66: reparto.v1.ReportTextPeersRequest.text_peers:type_name -> reparto.v1.TextPeer
+	69,  // 67: reparto.v1.GetServerInfoResponse.uptime:type_name -> google.protobuf.Duration
+	56,  // 68: reparto.v1.GetServerInfoResponse.limits:type_name -> reparto.v1.ServerLimits
+	70,  // 69: reparto.v1.GetServerInfoResponse.time:type_name -> google.protobuf.Timestamp
+	60,  // 70: reparto.v1.GetServerInfoResponse.caller:type_name -> reparto.v1.Principal
+	8,   // 71: reparto.v1.GetServerInfoResponse.coverage:type_name -> reparto.v1.Coverage
+	55,  // 72: reparto.v1.GetServerInfoResponse.stalls:type_name -> reparto.v1.Stall
+	67,  // 73: reparto.v1.GetServerInfoResponse.missing_for_adoption:type_name -> reparto.v1.GetServerInfoResponse.MissingForAdoptionEntry
+	54,  // 74: reparto.v1.GetServerInfoResponse.auth_warnings:type_name -> reparto.v1.AuthWarning
+	69,  // 75: reparto.v1.Stall.stalled_for:type_name -> google.protobuf.Duration
+	69,  // 76: reparto.v1.ServerLimits.default_timeout:type_name -> google.protobuf.Duration
+	69,  // 77: reparto.v1.ServerLimits.max_timeout:type_name -> google.protobuf.Duration
+	69,  // 78: reparto.v1.ServerLimits.heartbeat_interval:type_name -> google.protobuf.Duration
+	69,  // 79: reparto.v1.ServerLimits.reconnect_window:type_name -> google.protobuf.Duration
+	59,  // 80: reparto.v1.GetSettingsResponse.settings:type_name -> reparto.v1.Setting
+	60,  // 81: reparto.v1.GetSettingsResponse.principals:type_name -> reparto.v1.Principal
+	63,  // 82: reparto.v1.ListNodesResponse.nodes:type_name -> reparto.v1.Node
+	69,  // 83: reparto.v1.Node.last_beat_ago:type_name -> google.protobuf.Duration
+	65,  // 84: reparto.v1.Node.journals:type_name -> reparto.v1.Journal
+	64,  // 85: reparto.v1.Node.link:type_name -> reparto.v1.NodeLink
+	68,  // 86: reparto.v1.NodeLink.free_slots:type_name -> reparto.v1.NodeLink.FreeSlotsEntry
+	69,  // 87: reparto.v1.NodeLink.round_trip:type_name -> google.protobuf.Duration
+	69,  // 88: reparto.v1.NodeLink.last_heard_ago:type_name -> google.protobuf.Duration
+	71,  // 89: reparto.v1.admin_right:extendee -> google.protobuf.MethodOptions
+	9,   // 90: reparto.v1.AdminService.ListWorkers:input_type -> reparto.v1.ListWorkersRequest
+	23,  // 91: reparto.v1.AdminService.ListFunctions:input_type -> reparto.v1.ListFunctionsRequest
+	15,  // 92: reparto.v1.AdminService.GetPool:input_type -> reparto.v1.GetPoolRequest
+	19,  // 93: reparto.v1.AdminService.ListPoolProblems:input_type -> reparto.v1.ListPoolProblemsRequest
+	52,  // 94: reparto.v1.AdminService.GetServerInfo:input_type -> reparto.v1.GetServerInfoRequest
+	27,  // 95: reparto.v1.AdminService.PauseFunction:input_type -> reparto.v1.PauseFunctionRequest
+	29,  // 96: reparto.v1.AdminService.ResumeFunction:input_type -> reparto.v1.ResumeFunctionRequest
+	36,  // 97: reparto.v1.AdminService.SetFunctionLimits:input_type -> reparto.v1.SetFunctionLimitsRequest
+	38,  // 98: reparto.v1.AdminService.GetFunctionLimits:input_type -> reparto.v1.GetFunctionLimitsRequest
+	40,  // 99: reparto.v1.AdminService.ListKeys:input_type -> reparto.v1.ListKeysRequest
+	43,  // 100: reparto.v1.AdminService.DrainWorker:input_type -> reparto.v1.DrainWorkerRequest
+	45,  // 101: reparto.v1.AdminService.CreateCheckpoint:input_type -> reparto.v1.CreateCheckpointRequest
+	61,  // 102: reparto.v1.AdminService.ListNodes:input_type -> reparto.v1.ListNodesRequest
+	57,  // 103: reparto.v1.AdminService.GetSettings:input_type -> reparto.v1.GetSettingsRequest
+	47,  // 104: reparto.v1.AdminService.ListTextPeers:input_type -> reparto.v1.ListTextPeersRequest
+	50,  // 105: reparto.v1.AdminService.ReportTextPeers:input_type -> reparto.v1.ReportTextPeersRequest
+	10,  // 106: reparto.v1.AdminService.ListWorkers:output_type -> reparto.v1.ListWorkersResponse
+	24,  // 107: reparto.v1.AdminService.ListFunctions:output_type -> reparto.v1.ListFunctionsResponse
+	16,  // 108: reparto.v1.AdminService.GetPool:output_type -> reparto.v1.GetPoolResponse
+	20,  // 109: reparto.v1.AdminService.ListPoolProblems:output_type -> reparto.v1.ListPoolProblemsResponse
+	53,  // 110: reparto.v1.AdminService.GetServerInfo:output_type -> reparto.v1.GetServerInfoResponse
+	28,  // 111: reparto.v1.AdminService.PauseFunction:output_type -> reparto.v1.PauseFunctionResponse
+	30,  // 112: reparto.v1.AdminService.ResumeFunction:output_type -> reparto.v1.ResumeFunctionResponse
+	37,  // 113: reparto.v1.AdminService.SetFunctionLimits:output_type -> reparto.v1.SetFunctionLimitsResponse
+	39,  // 114: reparto.v1.AdminService.GetFunctionLimits:output_type -> reparto.v1.GetFunctionLimitsResponse
+	41,  // 115: reparto.v1.AdminService.ListKeys:output_type -> reparto.v1.ListKeysResponse
+	44,  // 116: reparto.v1.AdminService.DrainWorker:output_type -> reparto.v1.DrainWorkerResponse
+	46,  // 117: reparto.v1.AdminService.CreateCheckpoint:output_type -> reparto.v1.CreateCheckpointResponse
+	62,  // 118: reparto.v1.AdminService.ListNodes:output_type -> reparto.v1.ListNodesResponse
+	58,  // 119: reparto.v1.AdminService.GetSettings:output_type -> reparto.v1.GetSettingsResponse
+	48,  // 120: reparto.v1.AdminService.ListTextPeers:output_type -> reparto.v1.ListTextPeersResponse
+	51,  // 121: reparto.v1.AdminService.ReportTextPeers:output_type -> reparto.v1.ReportTextPeersResponse
+	106, // [106:122] is the sub-list for method output_type
+	90,  // [90:106] is the sub-list for method input_type
+	90,  // [90:90] is the sub-list for extension type_name
+	89,  // [89:90] is the sub-list for extension extendee
+	0,   // [0:89] is the sub-list for field type_name
 }
 
 func init() { file_reparto_v1_admin_proto_init() }
@@ -4903,8 +5971,8 @@ func file_reparto_v1_admin_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_reparto_v1_admin_proto_rawDesc), len(file_reparto_v1_admin_proto_rawDesc)),
-			NumEnums:      6,
-			NumMessages:   52,
+			NumEnums:      8,
+			NumMessages:   61,
 			NumExtensions: 1,
 			NumServices:   1,
 		},

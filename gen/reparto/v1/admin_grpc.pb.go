@@ -21,6 +21,8 @@ const _ = grpc.SupportPackageIsVersion9
 const (
 	AdminService_ListWorkers_FullMethodName       = "/reparto.v1.AdminService/ListWorkers"
 	AdminService_ListFunctions_FullMethodName     = "/reparto.v1.AdminService/ListFunctions"
+	AdminService_GetPool_FullMethodName           = "/reparto.v1.AdminService/GetPool"
+	AdminService_ListPoolProblems_FullMethodName  = "/reparto.v1.AdminService/ListPoolProblems"
 	AdminService_GetServerInfo_FullMethodName     = "/reparto.v1.AdminService/GetServerInfo"
 	AdminService_PauseFunction_FullMethodName     = "/reparto.v1.AdminService/PauseFunction"
 	AdminService_ResumeFunction_FullMethodName    = "/reparto.v1.AdminService/ResumeFunction"
@@ -49,6 +51,11 @@ type AdminServiceClient interface {
 	// ListFunctions lists the functions that have a worker, a task or limits, ordered by name,
 	// with their queues, rates and latencies.
 	ListFunctions(ctx context.Context, in *ListFunctionsRequest, opts ...grpc.CallOption) (*ListFunctionsResponse, error)
+	// GetPool compares the workers of one function, and lists the recent errors of its calls. Both
+	// lists are empty for a function that the balancer does not know.
+	GetPool(ctx context.Context, in *GetPoolRequest, opts ...grpc.CallOption) (*GetPoolResponse, error)
+	// ListPoolProblems lists what is wrong with the pools of all functions at this moment.
+	ListPoolProblems(ctx context.Context, in *ListPoolProblemsRequest, opts ...grpc.CallOption) (*ListPoolProblemsResponse, error)
 	// GetServerInfo returns the balancer's version, load and limits.
 	GetServerInfo(ctx context.Context, in *GetServerInfoRequest, opts ...grpc.CallOption) (*GetServerInfoResponse, error)
 	// PauseFunction stops the assignment of a function's tasks. Tasks are still accepted.
@@ -116,6 +123,26 @@ func (c *adminServiceClient) ListFunctions(ctx context.Context, in *ListFunction
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(ListFunctionsResponse)
 	err := c.cc.Invoke(ctx, AdminService_ListFunctions_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *adminServiceClient) GetPool(ctx context.Context, in *GetPoolRequest, opts ...grpc.CallOption) (*GetPoolResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(GetPoolResponse)
+	err := c.cc.Invoke(ctx, AdminService_GetPool_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *adminServiceClient) ListPoolProblems(ctx context.Context, in *ListPoolProblemsRequest, opts ...grpc.CallOption) (*ListPoolProblemsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ListPoolProblemsResponse)
+	err := c.cc.Invoke(ctx, AdminService_ListPoolProblems_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -256,6 +283,11 @@ type AdminServiceServer interface {
 	// ListFunctions lists the functions that have a worker, a task or limits, ordered by name,
 	// with their queues, rates and latencies.
 	ListFunctions(context.Context, *ListFunctionsRequest) (*ListFunctionsResponse, error)
+	// GetPool compares the workers of one function, and lists the recent errors of its calls. Both
+	// lists are empty for a function that the balancer does not know.
+	GetPool(context.Context, *GetPoolRequest) (*GetPoolResponse, error)
+	// ListPoolProblems lists what is wrong with the pools of all functions at this moment.
+	ListPoolProblems(context.Context, *ListPoolProblemsRequest) (*ListPoolProblemsResponse, error)
 	// GetServerInfo returns the balancer's version, load and limits.
 	GetServerInfo(context.Context, *GetServerInfoRequest) (*GetServerInfoResponse, error)
 	// PauseFunction stops the assignment of a function's tasks. Tasks are still accepted.
@@ -314,6 +346,12 @@ func (UnimplementedAdminServiceServer) ListWorkers(context.Context, *ListWorkers
 }
 func (UnimplementedAdminServiceServer) ListFunctions(context.Context, *ListFunctionsRequest) (*ListFunctionsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListFunctions not implemented")
+}
+func (UnimplementedAdminServiceServer) GetPool(context.Context, *GetPoolRequest) (*GetPoolResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method GetPool not implemented")
+}
+func (UnimplementedAdminServiceServer) ListPoolProblems(context.Context, *ListPoolProblemsRequest) (*ListPoolProblemsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ListPoolProblems not implemented")
 }
 func (UnimplementedAdminServiceServer) GetServerInfo(context.Context, *GetServerInfoRequest) (*GetServerInfoResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method GetServerInfo not implemented")
@@ -404,6 +442,42 @@ func _AdminService_ListFunctions_Handler(srv interface{}, ctx context.Context, d
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(AdminServiceServer).ListFunctions(ctx, req.(*ListFunctionsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _AdminService_GetPool_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(GetPoolRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AdminServiceServer).GetPool(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: AdminService_GetPool_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AdminServiceServer).GetPool(ctx, req.(*GetPoolRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _AdminService_ListPoolProblems_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ListPoolProblemsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AdminServiceServer).ListPoolProblems(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: AdminService_ListPoolProblems_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AdminServiceServer).ListPoolProblems(ctx, req.(*ListPoolProblemsRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -638,6 +712,14 @@ var AdminService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ListFunctions",
 			Handler:    _AdminService_ListFunctions_Handler,
+		},
+		{
+			MethodName: "GetPool",
+			Handler:    _AdminService_GetPool_Handler,
+		},
+		{
+			MethodName: "ListPoolProblems",
+			Handler:    _AdminService_ListPoolProblems_Handler,
 		},
 		{
 			MethodName: "GetServerInfo",

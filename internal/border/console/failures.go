@@ -19,6 +19,8 @@ type failuresData struct {
 	Others, Next, Nothing string
 	Changes               bool
 	Partly                bool // failed children may be missing
+	// Calls is the page that leads to the errors of calls; empty if the caller may not see it.
+	Calls string
 }
 
 type failureRow struct {
@@ -47,6 +49,12 @@ func (p *page) failures() (any, error) {
 	next := resp.GetNextPageToken()
 	d := &failuresData{Next: p.next(next), Nothing: p.nothing(next, "NoFailures"), Partly: partly}
 	d.Changes = p.May.Administer || p.May.Submit
+	switch {
+	case p.May.Observe && f.Function != "":
+		d.Calls = functionPath(f.Function)
+	case p.May.Observe:
+		d.Calls = "/console/functions"
+	}
 	others := resp.GetOtherTasks()
 	for i, g := range resp.GetReasons() {
 		if i >= 100 {

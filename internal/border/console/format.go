@@ -3,6 +3,7 @@ package console
 import (
 	"fmt"
 	"html/template"
+	"math"
 	"regexp"
 	"strconv"
 	"strings"
@@ -91,6 +92,32 @@ func (lc locale) decimal(f float64) string {
 		s = strings.ReplaceAll(s, ".", ",")
 	}
 	return s
+}
+
+// percent formats a share from 0 to 1. Only none is 0 %, and only all are 100 %.
+func (lc locale) percent(share float64) string {
+	switch {
+	case share > 0 && share < 0.001:
+		return "< " + lc.decimal(0.1) + " %"
+	case share > 0.999 && share < 1:
+		return lc.decimal(99.9) + " %"
+	case share < 0.01 || share > 0.99:
+		return lc.decimal(100*share) + " %"
+	}
+	return lc.decimal(math.Round(100*share)) + " %"
+}
+
+// perSecond formats a rate that is not 0.
+func (lc locale) perSecond(rate float64) string {
+	if rate < 0.1 {
+		return fmt.Sprintf(lc.T["PerSecond"], "< "+lc.decimal(0.1))
+	}
+	return fmt.Sprintf(lc.T["PerSecond"], lc.decimal(rate))
+}
+
+// wholeSeconds formats an age, as at least one second.
+func (lc locale) wholeSeconds(d *durationpb.Duration) string {
+	return lc.duration(max(time.Second, d.AsDuration().Round(time.Second)))
 }
 
 // span formats a duration with its largest fitting unit; "–" if there is none.

@@ -19,6 +19,8 @@ type functionRow struct {
 	Queued, Running, In, Out, Oldest string
 	Run, RunP99, Workers             string
 	QueuedBar, RunningBar            string
+	CallsSucceed                     string
+	LosesCalls                       bool
 }
 
 func functionPath(name string) string { return "/console/function?name=" + url.QueryEscape(name) }
@@ -37,6 +39,7 @@ func (lc locale) rows(functions []*pb.Function) []functionRow {
 			Queued: lc.number(f.Queued), Running: lc.number(f.Running), In: lc.decimal(f.SubmittedPerSecond), Out: lc.decimal(f.FinishedPerSecond),
 			Oldest: lc.span(f.OldestAge), Run: lc.span(f.RunTime.GetP50()), RunP99: lc.span(f.RunTime.GetP99()), Workers: lc.number(int64(f.Workers)),
 			QueuedBar: bar(running, all, most), RunningBar: bar(0, running, most),
+			CallsSucceed: lc.successShare(f.GetCalls()), LosesCalls: losesCalls(f.GetCalls()),
 		}
 	}
 	return rows
@@ -73,7 +76,9 @@ type functionData struct {
 	Figures                                     []figure
 	Problems                                    problemsData
 	Charts                                      chartsData
-	Numbers                                     []named
+	Numbers, Settings                           []named
+	Pool                                        *poolData
+	WorkerFigures                               figuresTable
 }
 
 func (p *page) function() (any, error) {
@@ -89,23 +94,16 @@ func (p *page) function() (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	query, failed := url.Values{"function": {f.Name}}.Encode(), s.failures(f.Name).Failed
+	pool, err := p.pool(f)
+	if err != nil {
+		return nil, err
+	}
+	query := url.Values{"function": {f.Name}}.Encode()
 	return &functionData{
 		Name: f.Name, Paused: f.Paused, Tasks: tasksPath(f.Name, ""), Failures: "/console/failures?" + query, Try: "/console/try?" + query,
 		Workers: "/console/workers?" + query, Limits: limitsPath(f.Name), Charts: p.charts(s, p.T["TimesP99"]), Problems: p.problems(s, f.Name),
-		Figures: []figure{
-			{Key: "Queued", Name: p.T["Queued"], Value: p.number(f.Queued), Note: p.oldest(f.Queued, f.OldestAge.AsDuration()), Path: tasksPath(f.Name, "QUEUED")},
-			{
-				Key: "Running", Name: p.T["Running"], Value: p.number(f.Running), Path: tasksPath(f.Name, "RUNNING"),
-				Note: fmt.Sprintf(p.T["WorkersAndSlots"], p.number(int64(f.Workers)), p.number(int64(f.FreeSlots))),
-			},
-			{
-				Key: "failed", Name: p.T["FailedInLastHour"], Value: p.bound(failed, s.Failed.Err == nil), Path: tasksPath(f.Name, "FAILED"), Bad: failed > 0,
-			},
-			{Key: "run", Name: p.T["RunP50"], Value: p.span(f.RunTime.GetP50()), Note: fmt.Sprintf(p.T["P99Is"], p.span(f.RunTime.GetP99()))},
-		},
+		Figures: p.functionFigures(s, f), Settings: settingsOf(f.GetLimits()), Pool: pool, WorkerFigures: pool.workers,
 		Numbers: []named{
-			{p.T["WaitP50"], p.span(f.DispatchLatency.GetP50())}, {p.T["WaitP99"], p.span(f.DispatchLatency.GetP99())},
 			{p.T["InPerSecond"], p.decimal(f.SubmittedPerSecond)}, {p.T["OutPerSecond"], p.decimal(f.FinishedPerSecond)}, {p.T["Scheduled"], p.number(f.Scheduled)},
 			{p.T["Keys"], p.number(f.Keys)}, {p.T["AtLimit"], p.number(f.Limited)},
 			{p.T["Submitted"], p.number(f.Submitted)}, {p.T["Succeeded"], p.number(f.Succeeded)}, {p.T["Failed"], p.number(f.Failed)},
@@ -113,6 +111,27 @@ func (p *page) function() (any, error) {
 			{p.T["LostAttempts"], p.number(f.Lost)},
 		},
 	}, nil
+}
+
+func (lc locale) functionFigures(s *situation, f *pb.Function) []figure {
+	failed := lc.failedFigure(s, f.Name, s.failures(f.Name).Failed)
+	failed.Path = tasksPath(f.Name, "FAILED")
+	times := func(key, word string, l *pb.Latency) figure {
+		return figure{Key: key, Name: lc.T[word], Value: lc.span(l.GetP50()), Note: fmt.Sprintf(lc.T["P99Is"], lc.span(l.GetP99()))}
+	}
+	return []figure{
+		{
+			Key: "Queued", Name: lc.T["Queued"], Value: lc.number(f.Queued), Path: tasksPath(f.Name, "QUEUED"),
+			Note: lc.oldest(f.Queued, f.OldestAge.AsDuration()),
+		},
+		{
+			Key: "Running", Name: lc.T["Running"], Value: lc.number(f.Running), Path: tasksPath(f.Name, "RUNNING"),
+			Note: fmt.Sprintf(lc.T["WorkersAndSlots"], lc.number(int64(f.Workers)), lc.number(int64(f.FreeSlots))),
+		},
+		failed,
+		times("wait", "WaitP50", f.DispatchLatency),
+		times("run", "RunP50", f.RunTime),
+	}
 }
 
 // findFunction returns a function from the listing.

@@ -50,6 +50,7 @@ type Reading struct {
 	Submitted, Finished, Failed, Expired, Retried int64
 	// Counters of the tasks among Failed and Expired that were retried by hand, perhaps at another balancer.
 	RevivedFailed, RevivedExpired int64
+	Calls                         CallCounts
 	// Present numbers of tasks.
 	Queued, Running int
 	// Workers is how many offer the function; 0 in Sample.All.
@@ -58,11 +59,25 @@ type Reading struct {
 	Wait, Run time.Duration
 }
 
+// CallCounts are counters of submitted tasks. They travel as JSON.
+type CallCounts struct {
+	// Failed and Expired are the calls among the tasks with these states.
+	Failed, Expired int64 `json:",omitempty"`
+	// WithError counts the accepted calls whose callers have got an error or a timeout, whatever their state.
+	WithError int64 `json:",omitempty"`
+}
+
+// plus adds the counts of o, multiplied by times.
+func (c CallCounts) plus(o CallCounts, times int64) CallCounts {
+	return CallCounts{c.Failed + times*o.Failed, c.Expired + times*o.Expired, c.WithError + times*o.WithError}
+}
+
 // since returns r with the counts since an earlier reading.
 func (r Reading) since(a Reading) Reading {
 	if r.Submitted >= a.Submitted && r.Finished >= a.Finished && r.Failed >= a.Failed && r.Expired >= a.Expired && r.Retried >= a.Retried {
 		r.Submitted, r.Finished, r.Failed = r.Submitted-a.Submitted, r.Finished-a.Finished, r.Failed-a.Failed
 		r.Expired, r.Retried = r.Expired-a.Expired, r.Retried-a.Retried
+		r.Calls = r.Calls.plus(a.Calls, -1)
 		r.RevivedFailed = max(r.RevivedFailed-a.RevivedFailed, 0)
 		r.RevivedExpired = max(r.RevivedExpired-a.RevivedExpired, 0)
 	}
@@ -76,6 +91,7 @@ func (r Reading) plus(o Reading) Reading {
 		Function: cmp.Or(r.Function, o.Function), Submitted: r.Submitted + o.Submitted, Finished: r.Finished + o.Finished,
 		Failed: r.Failed + o.Failed, Expired: r.Expired + o.Expired, Retried: r.Retried + o.Retried,
 		RevivedFailed: r.RevivedFailed + o.RevivedFailed, RevivedExpired: r.RevivedExpired + o.RevivedExpired,
+		Calls:  r.Calls.plus(o.Calls, 1),
 		Queued: max(r.Queued, o.Queued), Running: max(r.Running, o.Running), Wait: max(r.Wait, o.Wait), Run: max(r.Run, o.Run),
 	}
 }
@@ -207,11 +223,18 @@ func (h *history) points(function string, of timeRange) []point {
 // tally counts what went wrong with a function's tasks. It travels as JSON. A retry by hand takes a failure back,
 // perhaps that of another balancer, so Failed and Expired may be negative.
 type tally struct {
-	Failed, Expired, Retried int64 `json:",omitempty"`
+	Failed, Expired, Retried int64      `json:",omitempty"`
+	Calls                    CallCounts `json:",omitzero"`
 }
 
 func (t tally) plus(o tally) tally {
-	return tally{t.Failed + o.Failed, t.Expired + o.Expired, t.Retried + o.Retried}
+	return tally{t.Failed + o.Failed, t.Expired + o.Expired, t.Retried + o.Retried, t.Calls.plus(o.Calls, 1)}
+}
+
+// withoutCalls returns the failures of the other tasks. Calls can't be retried by hand, so they need nobody once their
+// trouble is over.
+func (t tally) withoutCalls() tally {
+	return tally{Failed: t.Failed - t.Calls.Failed, Expired: t.Expired - t.Calls.Expired, Retried: t.Retried}
 }
 
 // tallies returns those of the last hour by function, and for "" those of all functions together.
@@ -220,7 +243,7 @@ func (h *history) tallies() map[string]tally {
 	defer h.mu.Unlock()
 	all := map[string]tally{}
 	count := func(r *Reading) {
-		if t := (tally{r.Failed - r.RevivedFailed, r.Expired - r.RevivedExpired, r.Retried}); t != (tally{}) {
+		if t := (tally{r.Failed - r.RevivedFailed, r.Expired - r.RevivedExpired, r.Retried, r.Calls}); t != (tally{}) {
 			all[r.Function] = all[r.Function].plus(t)
 		}
 	}

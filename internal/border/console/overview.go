@@ -73,12 +73,14 @@ func (p *page) totals(s *situation, totals *pb.GetServerInfoResponse) []figure {
 		slots = fmt.Sprintf(p.T["SlotsFree"], p.number(int64(free)), p.number(int64(all)))
 	}
 	named, others := s.failedInLastHour()
-	recent := named + others
+	failed := p.failedFigure(s, "", named+others)
+	failed.Path = "/console/failures"
+	if failed.Note != "" {
+		failed.Note += "; "
+	}
+	failed.Note += fmt.Sprintf(p.T["CanBeRetried"], p.bound(s.Failed.Kept, s.Failed.KeptAll))
 	return []figure{
-		{
-			Key: "failed", Name: p.T["FailedInLastHour"], Value: p.bound(recent, s.Failed.Err == nil), Path: "/console/failures",
-			Note: fmt.Sprintf(p.T["CanBeRetried"], p.bound(s.Failed.Kept, s.Failed.KeptAll)), Bad: recent > 0,
-		},
+		failed,
 		{Key: "queued", Name: p.T["Queued"], Value: p.number(totals.GetQueued()), Note: p.oldest(totals.GetQueued(), oldest), Path: tasksPath("", "QUEUED")},
 		{Key: "running", Name: p.T["Running"], Value: p.number(totals.GetRunning()), Path: tasksPath("", "RUNNING")},
 		{Key: "scheduled", Name: p.T["Scheduled"], Value: p.number(totals.GetScheduled()), Path: tasksPath("", "SCHEDULED")},

@@ -36,6 +36,9 @@ type problem struct {
 	Errors                []lastFailure
 	// Oldest is the path of the tasks that have waited longest, or empty.
 	Oldest string
+	// Command is what cures it, and AfterCommand a sentence about that; either may be empty.
+	Command, AfterCommand string
+	LastError             recentError
 
 	functions []string // those that it concerns
 }
@@ -62,11 +65,12 @@ func (p *page) problems(s *situation, function string) problemsData {
 	}{
 		{p.balancerProblems(s), "/console/cluster"},
 		{p.databaseProblems(s), "/console/cluster"},
+		{p.poolProblems(s), "/console/functions"},
+		{p.failingWorkerProblems(s), "/console/workers"},
 		{p.cleanUpProblems(s), "/console/failures"},
 		{p.failureProblems(s), "/console/failures"},
 		{p.queueProblems(s), "/console/functions"},
 		{p.workerProblems(s), "/console/workers"},
-		{p.failingWorkerProblems(s), "/console/workers"},
 		{p.scheduleProblems(s), "/console/schedules"},
 		{p.retryProblems(s), tasksPath("", "SCHEDULED")},
 	} {
@@ -84,14 +88,17 @@ func (lc locale) unchecked(s *situation) (all []string) {
 	for _, part := range []struct {
 		word string
 		err  error
-	}{{"FailedTasks", cmp.Or(s.Failed.Err, s.Expired.Err)}, {"Schedules", s.Schedules.Err}, {"Workers", s.Workers.Err}} {
+	}{
+		{"FailedTasks", cmp.Or(s.Failed.Err, s.Expired.Err)}, {"Schedules", s.Schedules.Err}, {"Workers", s.Workers.Err},
+		{"Pools", s.Pools.Err},
+	} {
 		if errors.Is(part.err, survey.ErrTooMany) {
 			all = append(all, fmt.Sprintf(lc.T["TooManyToCheck"], lc.T[part.word]))
 		} else if part.err != nil {
 			all = append(all, fmt.Sprintf(lc.T["NotChecked"], lc.T[part.word], short(status.Convert(part.err).Message(), 200)))
 		}
 	}
-	missing := slices.Concat(s.Workers.Missing, s.lacking, s.covered.GetSilentNodes(), s.covered.GetOutdatedNodes(), s.covered.GetUnaskedNodes())
+	missing := slices.Concat(s.Workers.Missing, s.Pools.Missing, s.lacking, s.covered.GetSilentNodes(), s.covered.GetOutdatedNodes(), s.covered.GetUnaskedNodes())
 	if slices.Sort(missing); len(missing) > 0 {
 		all = append(all, fmt.Sprintf(lc.T["BalancersNotChecked"], clean(strings.Join(slices.Compact(missing), ", "))))
 	}
@@ -100,10 +107,15 @@ func (lc locale) unchecked(s *situation) (all []string) {
 
 // at returns the words that name a balancer, after a space; nothing if the page shows only one.
 func (lc locale) at(s *situation, balancer string) string {
-	if len(s.covered.GetNodes()) < 2 {
+	return strings.TrimSuffix(" "+lc.atOneOf(s.covered, balancer), " ")
+}
+
+// atOneOf returns the words that name a balancer; nothing if a response covers only one.
+func (lc locale) atOneOf(covered *pb.Coverage, balancer string) string {
+	if len(covered.GetNodes()) < 2 {
 		return ""
 	}
-	return " " + fmt.Sprintf(lc.T["AtBalancer"], clean(balancer))
+	return fmt.Sprintf(lc.T["AtBalancer"], clean(balancer))
 }
 
 func (lc locale) balancerProblems(s *situation) (all []problem) {

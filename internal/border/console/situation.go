@@ -2,6 +2,7 @@ package console
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"time"
 
@@ -62,11 +63,11 @@ func (p *page) survey() *survey.Survey {
 	return cache.Get(maxAge, func() *survey.Survey { return survey.Take(ctx, clients, now, cluster) })
 }
 
-// failures returns what went wrong with a function in the last hour. The store lacks submitted
-// and deleted tasks, and the balancers' counters lack the time before their start, so the
+// failures returns what went wrong with a function in the last hour, except with its calls. The store lacks
+// deleted tasks, and the balancers' counters lack the time before their start, so the
 // higher number is the better one.
 func (s *situation) failures(function string) tally {
-	t := s.tallies[function]
+	t := s.tallies[function].withoutCalls()
 	t.Failed, t.Expired = max(t.Failed, 0), max(t.Expired, 0)
 	if g := s.Failed.Recent[function]; g != nil {
 		t.Failed = max(t.Failed, g.Tasks)
@@ -80,6 +81,7 @@ func (s *situation) failures(function string) tally {
 // failing returns the functions with failed or expired tasks in the last hour, in order.
 func (s *situation) failing() (names []string) {
 	for name, t := range s.tallies {
+		t = t.withoutCalls()
 		if name != "" && max(t.Failed, t.Expired) > 0 {
 			names = append(names, name)
 		}
@@ -101,7 +103,19 @@ func (s *situation) failedInLastHour() (named, others int64) {
 		if g := s.Failed.Recent[name]; g != nil {
 			stored = g.Tasks - g.Children
 		}
-		named += max(s.tallies[name].Failed, stored)
+		named += max(s.tallies[name].withoutCalls().Failed, stored)
 	}
-	return named, max(0, s.tallies[""].Failed-named)
+	return named, max(0, s.tallies[""].withoutCalls().Failed-named)
+}
+
+// failedFigure returns the figure of the tasks of a function, or of all for "", that have failed in the last hour.
+// others is how many of them were no calls, or are in the store.
+func (lc locale) failedFigure(s *situation, function string, others int64) figure {
+	t := s.tallies[function]
+	all := max(others, max(t.withoutCalls().Failed, 0)+t.Calls.WithError)
+	f := figure{Key: "failed", Name: lc.T["FailedInLastHour"], Value: lc.bound(all, s.Failed.Err == nil), Bad: others > 0}
+	if t.Calls.WithError > 0 {
+		f.Note = fmt.Sprintf(lc.T["CallsAmongThem"], lc.number(t.Calls.WithError))
+	}
+	return f
 }

@@ -13,6 +13,7 @@ type text struct{ en, es string }
 var words = func() map[string]text {
 	all := maps.Clone(commonWords)
 	maps.Copy(all, problemWords)
+	maps.Copy(all, poolWords)
 	maps.Copy(all, taskWords)
 	maps.Copy(all, runWords)
 	maps.Copy(all, findWords)
@@ -137,7 +138,6 @@ var commonWords = map[string]text{
 	"Expired":          {"Expired", "Caducadas"},
 	"Retried":          {"Retried", "Reintentos"},
 	"LostAttempts":     {"Lost attempts", "Intentos perdidos"},
-	"WaitP99":          {"Wait p99", "Espera p99"},
 	"WaitP50":          {"Median wait", "Espera mediana"},
 	"RunP50":           {"Median run time", "Duración mediana"},
 	"RunP99":           {"Run time p99", "Duración p99"},

@@ -33,7 +33,7 @@ var problemWords = map[string]text{
 	"SoManyExpiredTasks": {"%s expired tasks", "%s tareas caducadas"},
 	"OneRetry":           {"1 retry", "1 reintento"},
 	"SoManyRetries":      {"%s retries", "%s reintentos"},
-	"NoneKept":           {"The store has none of them: they were not enqueued, or were retried or deleted.", "El almacén no tiene ninguna: no se encolaron, o se han reintentado o eliminado."},
+	"NoneKept":           {"The store has none of them: they were retried or deleted.", "El almacén no tiene ninguna: se han reintentado o eliminado."},
 	"NoWorker":           {"No worker offers %s. Tasks that wait: %s.", "Ningún trabajador ofrece %s. Tareas en espera: %s."},
 	"PausedWaiting":      {"%s is paused. Tasks that wait: %s.", "%s está en pausa. Tareas en espera: %s."},
 	"LimitedWaiting":     {"%s is at a limit. Tasks that wait: %s.", "%s está en su límite. Tareas en espera: %s."},
@@ -43,10 +43,6 @@ var problemWords = map[string]text{
 	"OldestHasWaited":    {"The oldest has waited %s.", "La más antigua lleva %s."},
 
 	// Workers.
-	"KeepsFailing": {
-		"%s has failed five or more tasks in a row (%s). Other workers succeed, so see its log, and repair or drain it.",
-		"%s ha fallado cinco o más tareas seguidas (%s). Otros funcionan: revise su registro, y repárelo o retírelo.",
-	},
 	"HungHandlers":   {"%s: hung handlers hold %s of %s slots", "%s: hay tareas atascadas en %s de %s plazas"},
 	"KeepsDying":     {"%s from %s keeps dying: lost %s times in the last hour, last %s ago (%s).", "%s, desde %s, se cae una y otra vez: perdido %s veces en la última hora, la última hace %s (%s)."},
 	"LossBroken":     {"its connection broke", "su conexión se cortó"},

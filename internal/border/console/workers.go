@@ -29,6 +29,9 @@ type workerData struct {
 	Functions                             []string
 	Path, Offers, Busy, BusyBar, StuckBar string
 	Running                               []runningData
+	// Concern says why it stands out from one of its pools, unless Failing or Stuck do.
+	Concern       string
+	WorkerFigures figuresTable
 }
 
 type runningData struct {
@@ -74,6 +77,7 @@ func (p *page) worker() (any, error) {
 			if w.WorkerId == id && (at == "" || w.Node == at) {
 				d := p.describe(w)
 				p.Title, d.Running = strings.TrimSpace(p.T["Worker"]+" "+id+" "+d.At), p.running(w)
+				d.WorkerFigures = p.workerTable(w)
 				return d, nil
 			}
 		}
@@ -92,26 +96,19 @@ func (lc locale) describe(w *pb.Worker) workerData {
 	if w.Node != "" {
 		key, at = key+"/"+url.QueryEscape(w.Node), fmt.Sprintf(lc.T["AtBalancer"], clean(w.Node))
 	}
+	concern := ""
+	if worst := w.GetRecent(); len(worst) > 0 && worst[0].GetConcern() < pb.Concern_CONCERN_STUCK {
+		concern, _ = lc.concern(worst[0])
+	}
 	return workerData{
-		Key: key, At: at, Node: w.Node, Failing: len(w.FailingFunctions) > 0, Failed: lc.number(w.TasksFailed),
+		Concern: concern,
+		Key:     key, At: at, Node: w.Node, Failing: len(w.FailingFunctions) > 0, Failed: lc.number(w.TasksFailed),
 		ID: w.WorkerId, Draining: w.Draining, Free: lc.number(int64(w.FreeSlots)) + " / " + lc.number(int64(w.Slots)), Done: lc.number(w.TasksDone),
 		Heard: lc.span(w.LastHeardAgo), Connected: lc.span(w.ConnectedFor), About: lc.about(w), Functions: w.Functions,
 		Path: workerPath(w), Offers: short(strings.Join(w.Functions, ", "), 100), Stuck: lc.number(int64(w.StuckSlots)),
 		Busy:    lc.number(int64(w.Slots-w.FreeSlots)) + " / " + lc.number(int64(w.Slots)),
 		BusyBar: bar(0, float64(w.Slots-w.FreeSlots), float64(w.Slots)), StuckBar: bar(0, float64(w.StuckSlots), float64(w.Slots)),
 	}
-}
-
-func (lc locale) failingWorkerProblems(s *situation) (all []problem) {
-	for _, w := range s.Workers.Failing {
-		name, functions := w.GetWorkerId()+lc.at(s, w.GetNode()), w.GetFailingFunctions()
-		all = append(all, problem{
-			Kind: "Worker", Key: "failing " + w.GetWorkerId() + " " + w.GetNode(), Path: workerPath(w),
-			Text:      fmt.Sprintf(lc.T["KeepsFailing"], name, short(strings.Join(functions, ", "), 200)),
-			functions: functions,
-		})
-	}
-	return all
 }
 
 func (lc locale) running(w *pb.Worker) (all []runningData) {

@@ -32,7 +32,9 @@ while other workers have succeeded. It ends with any other answer, or a minute
 after the last error. --output json names the functions.
 
 The state stuck(N) means that N slots are held by handlers that have not
-returned although their attempts have ended. --output json names their tasks.`,
+returned although their attempts have ended. --output json names their tasks.
+
+` + workerFiguresLong,
 	}
 	c.addFlags(cmd.Flags())
 	cmd.Flags().StringVar(&function, "function", "", "only workers that offer this function")
@@ -60,6 +62,7 @@ func (c *caller) workers(ctx context.Context, function string) error {
 			strconv.FormatInt(w.Done, 10), strconv.FormatInt(w.Failed, 10),
 			display.Span(w.Connected), display.Span(w.LastHeard), c.short(strings.Join(w.Functions, ","), 60),
 		}
+		cells = append(cells, c.workerFigures(w)...)
 		if c.cluster {
 			cells = slices.Insert(cells, 1, cmp.Or(display.Clean(w.Node), "-"))
 		}
@@ -73,6 +76,7 @@ func (c *caller) workers(ctx context.Context, function string) error {
 		{Head: "WORKER", Least: 15}, {Head: "ADDRESS", Least: 15, Rank: 2}, {Head: "STATE"}, {Head: "FREE"}, {Head: "DONE"},
 		{Head: "FAILED"}, {Head: "CONNECTED", Rank: 1}, {Head: "HEARD"}, {Head: "FUNCTIONS", Least: 12, Rank: 3},
 	}
+	columns = append(columns, workerFiguresColumns...)
 	if c.cluster {
 		columns = dashboard.WithBalancer(columns)
 	}

@@ -33,12 +33,12 @@ func (s *State) Submit(now time.Time, t *task.Task) (Ref, error) {
 	}
 	awaitsWorker := t.FailFast && !s.Offered(t.Function)
 	if awaitsWorker && !now.Before(s.sessions.expected.until) {
-		return Ref{}, ErrNoWorker
+		return Ref{}, s.Pools.refused(now, t, f, ErrNoWorker)
 	}
 	bytes := t.Bytes()
 	free := s.freeSession(f, t)
 	if err := s.admission.check(now, t, f, bytes, free); err != nil {
-		return Ref{}, err
+		return Ref{}, s.Pools.refused(now, t, f, err)
 	}
 	if f == nil {
 		f = s.function(t.Function)

@@ -65,6 +65,7 @@ func (s *State) remove(now time.Time, l Leaving) {
 	ses.trial = nil
 	s.Process.leave(ses)
 	s.Failing.holds.leave(ses)
+	s.Pools.leave(ses)
 	slices.SortFunc(held, func(a, b *assignment) int { return cmp.Compare(a.seq(), b.seq()) })
 	var back []*entry // they go back to their places in the queue
 	for _, a := range held {
@@ -249,6 +250,7 @@ func (s *State) loseAttempt(now time.Time, e *entry, p *pastAttempt) {
 		return
 	}
 	if p.notBlamed {
+		s.Pools.attemptFailed(now, e, f, p.worker)
 		s.waitFor(e, task.WaitBackoff, now.Add(s.reassignAfter(1)))
 		return
 	}
@@ -264,6 +266,7 @@ func (s *State) loseAttempt(now time.Time, e *entry, p *pastAttempt) {
 		}, task.CancelSuperseded)
 		return
 	}
+	s.Pools.attemptFailed(now, e, f, p.worker)
 	s.waitFor(e, task.WaitBackoff, now.Add(s.reassignAfter(int(e.lossesSinceFailure))))
 }
 

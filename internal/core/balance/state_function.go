@@ -38,12 +38,13 @@ type function struct {
 	candidates *candidateTable       // nil without task.KeepLatest
 	shelves    map[task.Shelf]*shelf // its cold tasks
 
-	sound                            soundSuccesses
-	crowding                         crowding
-	swamping                         wasteScore // see watchForSwamping
-	overloadWarning, crowdingWarning warningPause
-	failingWarning, maxWaitWarning   warningPause
+	sound                          soundSuccesses
+	slotsCheck                     slotsCheck
+	timeoutsInWorkers              wasteScore // see watchForTooManySlots
+	overloadWarning, slotsWarning  warningPause
+	failingWarning, maxWaitWarning warningPause
 
+	pool                poolRecord
 	submitted, finished measure.Rate
 	totals              measure.Totals   // since it came into use
 	measure             *measure.Measure // its own, or the common one

@@ -171,6 +171,9 @@ func add(to, f *dispatch.FunctionInfo) {
 	to.Totals.Expired += f.Totals.Expired
 	to.Totals.Retried += f.Totals.Retried
 	to.Totals.Lost += f.Totals.Lost
+	for outcome, rate := range f.CallsPerSecond {
+		to.CallsPerSecond[outcome] += rate
+	}
 	to.Keys += f.Keys
 	to.Limited += f.Limited
 	to.Paused = to.Paused || f.Paused

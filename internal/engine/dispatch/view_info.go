@@ -155,8 +155,12 @@ func (d *Dispatcher) Workers(function, after string, limit int) []WorkerInfo {
 	now := d.now()
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	var infos []WorkerInfo
-	for _, s := range d.state.Sessions(now, function, after, limit, maxRunning) {
+	return workerInfos(now, d.state.Sessions(now, function, after, limit, maxRunning))
+}
+
+// workerInfos adds what only the dispatcher knows of sessions. The caller holds d.mu.
+func workerInfos(now time.Time, sessions []balance.SessionInfo) (infos []WorkerInfo) {
+	for _, s := range sessions {
 		heard := s.Owner.(*session).heard()
 		s.Owner = nil // internal to this package
 		infos = append(infos, WorkerInfo{s, now.Sub(heard)})

@@ -108,7 +108,10 @@ func (c *collector) Collect(to chan<- prometheus.Metric) {
 		counter(unhandled, float64(expired), name, "EXPIRED")
 		histogram(to, waited, f.Dispatch, name)
 		histogram(to, ran, f.Run, name)
+		collectCalls(to, name, &f)
 	}
+	problems, _ := c.dispatcher.PoolProblems() // a count that stops at its limit still raises the alert
+	collectPoolProblems(to, m.Functions, problems)
 	gauge(workers, float64(info.Sessions))
 	gauge(slots, float64(m.Slots))
 	gauge(freeSlots, float64(m.FreeSlots))

@@ -1,5 +1,5 @@
 // Package survey collects the facts for the console's list of problems that are too costly to read
-// for each update of a page: failed tasks, schedules and workers.
+// for each update of a page: failed tasks, schedules, workers and pools.
 //
 //	s := cache.Get(maxAge, func() *survey.Survey { return survey.Take(ctx, clients, now, true) })
 //
@@ -44,6 +44,7 @@ type Survey struct {
 	Failed, Expired Outcomes
 	Schedules       Schedules
 	Workers         Workers
+	Pools           Pools
 	// Retried has an example for some of the functions whose tasks wait for another attempt.
 	Retried map[string]Retry
 }
@@ -111,9 +112,8 @@ type Schedule struct {
 
 // Workers has the workers in trouble.
 type Workers struct {
-	Stuck   []*pb.Worker // those with stuck slots
-	Failing []*pb.Worker // those that are failing for a function
-	Loops   []*pb.CrashLoop
+	Stuck []*pb.Worker // those with stuck slots
+	Loops []*pb.CrashLoop
 	// Occupants says for each function what occupies those of its workers that have no free slot.
 	Occupants map[string]Occupant
 	// Missing names the balancers that did not list their workers.
@@ -134,6 +134,7 @@ func Take(ctx context.Context, c Clients, now time.Time, cluster bool) *Survey {
 	parts.Go(func() { expired, expiredErr = listEnded(ctx, c.Tasks, pb.TaskState_TASK_STATE_EXPIRED, nil, maxPages) })
 	parts.Go(func() { s.Schedules = schedules(ctx, c.Schedules, since) })
 	parts.Go(func() { s.Workers = workers(ctx, c.Admin, cluster) })
+	parts.Go(func() { s.Pools = pools(ctx, c.Admin, cluster) })
 	parts.Go(func() { s.Retried = retried(ctx, c, cluster) })
 	parts.Wait()
 	all := newEnded(slices.Concat(failed, expired))
@@ -214,9 +215,6 @@ func workers(ctx context.Context, c pb.AdminServiceClient, cluster bool) (all Wo
 		resp, err := c.ListWorkers(ctx, &pb.ListWorkersRequest{PageSize: pageSize, PageToken: token, Cluster: cluster})
 		for _, w := range resp.GetWorkers() {
 			all.noteOccupant(w)
-			if len(w.GetFailingFunctions()) > 0 {
-				all.Failing = append(all.Failing, w)
-			}
 			if w.GetStuckSlots() > 0 {
 				all.Stuck = append(all.Stuck, w)
 			}

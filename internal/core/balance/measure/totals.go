@@ -25,6 +25,22 @@ type Totals struct {
 	FailedChildren, ExpiredChildren int64
 	// RevivedFailed and RevivedExpired count the tasks of Unhandled that were retried by hand within RecentFailure.
 	RevivedFailed, RevivedExpired int64
+	// Calls counts the submitted tasks by outcome. Only the refused ones are in no other total.
+	Calls [CallOutcomes]int64
+	// FailedCalls and ExpiredCalls are the submitted tasks among Failed and Expired.
+	FailedCalls, ExpiredCalls int64
+}
+
+// CountCall counts the outcome of a submitted task, beside CountOutcome. A refused one has the state task.None.
+func (t *Totals) CountCall(outcome CallOutcome, state task.State) {
+	t.Calls[outcome]++
+	switch state {
+	case task.Failed:
+		t.FailedCalls++
+	case task.Expired:
+		t.ExpiredCalls++
+	default:
+	}
 }
 
 // RecentFailure is for how long the console lists a failure as a problem.
@@ -88,5 +104,10 @@ func (t Totals) Plus(o Totals, times int64) Totals {
 	t.ExpiredChildren += times * o.ExpiredChildren
 	t.RevivedFailed += times * o.RevivedFailed
 	t.RevivedExpired += times * o.RevivedExpired
+	for outcome, n := range o.Calls {
+		t.Calls[outcome] += times * n
+	}
+	t.FailedCalls += times * o.FailedCalls
+	t.ExpiredCalls += times * o.ExpiredCalls
 	return t
 }

@@ -12,7 +12,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file reparto/v1/admin.proto.
  */
 export const file_reparto_v1_admin: GenFile = /*@__PURE__*/
-  fileDesc("ChZyZXBhcnRvL3YxL2FkbWluLnByb3RvEgpyZXBhcnRvLnYxIpMBCghDb3ZlcmFnZRIMCgRub2RlGAEgASgJEg0KBW5vZGVzGAIgAygJEhQKDHNpbGVudF9ub2RlcxgDIAMoCRIWCg5vdXRkYXRlZF9ub2RlcxgEIAMoCRIVCg11bmFza2VkX25vZGVzGAUgAygJEhQKDGxpbmtlZF9ub2RlcxgGIAMoCRIPCgdjdXRfb2ZmGAcgASgIIl4KEkxpc3RXb3JrZXJzUmVxdWVzdBIQCghmdW5jdGlvbhgBIAEoCRIRCglwYWdlX3NpemUYAiABKAUSEgoKcGFnZV90b2tlbhgDIAEoCRIPCgdjbHVzdGVyGBQgASgIIqcBChNMaXN0V29ya2Vyc1Jlc3BvbnNlEiMKB3dvcmtlcnMYASADKAsyEi5yZXBhcnRvLnYxLldvcmtlchIXCg9uZXh0X3BhZ2VfdG9rZW4YAiABKAkSKgoLY3Jhc2hfbG9vcHMYAyADKAsyFS5yZXBhcnRvLnYxLkNyYXNoTG9vcBImCghjb3ZlcmFnZRgUIAEoCzIULnJlcGFydG8udjEuQ292ZXJhZ2UijAEKCUNyYXNoTG9vcBIRCgl3b3JrZXJfaWQYASABKAkSDAoEaG9zdBgCIAEoCRIOCgZsb3NzZXMYAyABKAUSMAoNbGFzdF9sb3N0X2FnbxgEIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhIOCgZyZWFzb24YBSABKAkSDAoEbm9kZRgUIAEoCSLLBAoGV29ya2VyEhEKCXdvcmtlcl9pZBgBIAEoCRISCgpzZXNzaW9uX2lkGAIgASgJEg8KB2FkZHJlc3MYAyABKAkSEQoJZnVuY3Rpb25zGAQgAygJEg0KBXNsb3RzGAUgASgFEhIKCmZyZWVfc2xvdHMYBiABKAUSLgoGbGFiZWxzGAcgAygLMh4ucmVwYXJ0by52MS5Xb3JrZXIuTGFiZWxzRW50cnkSDQoFYnVpbGQYCCABKAkSEAoIZHJhaW5pbmcYCSABKAgSMAoNY29ubmVjdGVkX2ZvchgKIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhIxCg5sYXN0X2hlYXJkX2FnbxgLIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhISCgp0YXNrc19kb25lGAwgASgDEiQKB3J1bm5pbmcYDSADKAsyEy5yZXBhcnRvLnYxLlJ1bm5pbmcSGQoRbWF4X3BheWxvYWRfYnl0ZXMYDiABKAMSEwoLc3R1Y2tfc2xvdHMYDyABKAUSMQoOaWRsZV9mb3Jfc3RvcmUYECABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SFAoMdGFza3NfZmFpbGVkGBEgASgDEhkKEWZhaWxpbmdfZnVuY3Rpb25zGBIgAygJEhIKCmhlbGRfc2xvdHMYEyABKAUSDAoEbm9kZRgUIAEoCRotCgtMYWJlbHNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBIrQBCgdSdW5uaW5nEg8KB3Rhc2tfaWQYASABKAkSEAoIZnVuY3Rpb24YAiABKAkSDwoHYXR0ZW1wdBgDIAEoBRIuCgtydW5uaW5nX2ZvchgEIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhIRCgljYW5jZWxsZWQYBSABKAgSGAoQcHJvZ3Jlc3NfcGVyY2VudBgGIAEoARIYChBwcm9ncmVzc19tZXNzYWdlGAcgASgJIk4KFExpc3RGdW5jdGlvbnNSZXF1ZXN0EhEKCXBhZ2Vfc2l6ZRgBIAEoBRISCgpwYWdlX3Rva2VuGAIgASgJEg8KB2NsdXN0ZXIYAyABKAgimAEKFUxpc3RGdW5jdGlvbnNSZXNwb25zZRInCglmdW5jdGlvbnMYASADKAsyFC5yZXBhcnRvLnYxLkZ1bmN0aW9uEhcKD25leHRfcGFnZV90b2tlbhgCIAEoCRIVCg1taXNzaW5nX25vZGVzGAMgAygJEiYKCGNvdmVyYWdlGBQgASgLMhQucmVwYXJ0by52MS5Db3ZlcmFnZSKbBAoIRnVuY3Rpb24SDAoEbmFtZRgBIAEoCRIPCgd3b3JrZXJzGAIgASgFEhIKCmZyZWVfc2xvdHMYAyABKAUSDgoGcXVldWVkGAQgASgDEhQKDHF1ZXVlZF9ieXRlcxgFIAEoAxIPCgdydW5uaW5nGAYgASgDEhEKCXNjaGVkdWxlZBgHIAEoAxItCgpvbGRlc3RfYWdlGAggASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEhwKFHN1Ym1pdHRlZF9wZXJfc2Vjb25kGAkgASgBEhsKE2ZpbmlzaGVkX3Blcl9zZWNvbmQYCiABKAESEQoJc3VibWl0dGVkGAsgASgDEhEKCXN1Y2NlZWRlZBgMIAEoAxIOCgZmYWlsZWQYDSABKAMSEQoJY2FuY2VsbGVkGA4gASgDEg8KB2V4cGlyZWQYDyABKAMSDwoHcmV0cmllZBgQIAEoAxIOCgZwYXVzZWQYESABKAgSLQoQZGlzcGF0Y2hfbGF0ZW5jeRgSIAEoCzITLnJlcGFydG8udjEuTGF0ZW5jeRIlCghydW5fdGltZRgTIAEoCzITLnJlcGFydG8udjEuTGF0ZW5jeRIMCgRsb3N0GBQgASgDEioKBmxpbWl0cxgeIAEoCzIaLnJlcGFydG8udjEuRnVuY3Rpb25MaW1pdHMSDAoEa2V5cxgfIAEoAxIPCgdsaW1pdGVkGCAgASgDImgKB0xhdGVuY3kSDQoFY291bnQYASABKAMSJgoDcDUwGAIgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEiYKA3A5ORgDIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbiIoChRQYXVzZUZ1bmN0aW9uUmVxdWVzdBIQCghmdW5jdGlvbhgBIAEoCSIrChVQYXVzZUZ1bmN0aW9uUmVzcG9uc2USEgoKd2FzX3BhdXNlZBgBIAEoCCIpChVSZXN1bWVGdW5jdGlvblJlcXVlc3QSEAoIZnVuY3Rpb24YASABKAkiLAoWUmVzdW1lRnVuY3Rpb25SZXNwb25zZRISCgp3YXNfcGF1c2VkGAEgASgIIu4FCg5GdW5jdGlvbkxpbWl0cxITCgttYXhfcnVubmluZxgBIAEoBRIeCgRyYXRlGAIgASgLMhAucmVwYXJ0by52MS5SYXRlEhcKD2tleV9tYXhfcnVubmluZxgDIAEoBRIiCghrZXlfcmF0ZRgEIAEoCzIQLnJlcGFydG8udjEuUmF0ZRIqCgtrZXlfd2VpZ2h0cxgFIAMoCzIVLnJlcGFydG8udjEuS2V5V2VpZ2h0EiUKCG9uX2xpbWl0GAYgASgOMhMucmVwYXJ0by52MS5PbkxpbWl0EiAKBWFkbWl0GAcgASgOMhEucmVwYXJ0by52MS5BZG1pdBIgCgVzY29wZRgIIAEoDjIRLnJlcGFydG8udjEuU2NvcGUSJwoJa2V5X29yZGVyGAkgASgOMhQucmVwYXJ0by52MS5LZXlPcmRlchIvCgxrZXlfZGVib3VuY2UYCiABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SNgoTa2V5X21heF9ydW5uaW5nX2ZvchgLIAMoCzIZLnJlcGFydG8udjEuS2V5TWF4UnVubmluZxIpCgxrZXlfcmF0ZV9mb3IYDCADKAsyEy5yZXBhcnRvLnYxLktleVJhdGUSHAoUZGVmYXVsdF9tYXhfYXR0ZW1wdHMYDSABKAUSOgoXZGVmYXVsdF9hdHRlbXB0X3RpbWVvdXQYDiABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SNAoRZGVmYXVsdF9yZXRlbnRpb24YDyABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SMwoQa2V5X2RlYm91bmNlX21heBgQIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhIkCgdiYWxhbmNlGBEgASgOMhMucmVwYXJ0by52MS5CYWxhbmNlEisKCG1heF93YWl0GBIgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uIjUKDUtleU1heFJ1bm5pbmcSDwoHcGF0dGVybhgBIAEoCRITCgttYXhfcnVubmluZxgCIAEoBSI6CgdLZXlSYXRlEg8KB3BhdHRlcm4YASABKAkSHgoEcmF0ZRgCIAEoCzIQLnJlcGFydG8udjEuUmF0ZSJMCgRSYXRlEg0KBWNvdW50GAEgASgFEiYKA3BlchgCIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhINCgVidXJzdBgDIAEoBSIsCglLZXlXZWlnaHQSDwoHcGF0dGVybhgBIAEoCRIOCgZ3ZWlnaHQYAiABKAUiWAoYU2V0RnVuY3Rpb25MaW1pdHNSZXF1ZXN0EhAKCGZ1bmN0aW9uGAEgASgJEioKBmxpbWl0cxgCIAEoCzIaLnJlcGFydG8udjEuRnVuY3Rpb25MaW1pdHMiGwoZU2V0RnVuY3Rpb25MaW1pdHNSZXNwb25zZSIsChhHZXRGdW5jdGlvbkxpbWl0c1JlcXVlc3QSEAoIZnVuY3Rpb24YASABKAkiWAoZR2V0RnVuY3Rpb25MaW1pdHNSZXNwb25zZRIqCgZsaW1pdHMYASABKAsyGi5yZXBhcnRvLnYxLkZ1bmN0aW9uTGltaXRzEg8KB2luX2ZpbGUYAiABKAgiWwoPTGlzdEtleXNSZXF1ZXN0EhAKCGZ1bmN0aW9uGAEgASgJEhIKCmtleV9wcmVmaXgYAiABKAkSEQoJcGFnZV9zaXplGAMgASgFEg8KB2NsdXN0ZXIYFCABKAgiaAoQTGlzdEtleXNSZXNwb25zZRIdCgRrZXlzGAEgAygLMg8ucmVwYXJ0by52MS5LZXkSDQoFdG90YWwYAiABKAMSJgoIY292ZXJhZ2UYFCABKAsyFC5yZXBhcnRvLnYxLkNvdmVyYWdlItQBCgNLZXkSCwoDa2V5GAEgASgJEg0KBW93bmVyGAIgASgJEg4KBnF1ZXVlZBgDIAEoAxIPCgdydW5uaW5nGAQgASgDEg4KBndlaWdodBgFIAEoBRIPCgdsaW1pdGVkGAYgASgIEjAKDW5leHRfdG9rZW5faW4YByABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SLQoKb2xkZXN0X2FnZRgIIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhIOCgZiZWhpbmQYCSABKAMiJwoSRHJhaW5Xb3JrZXJSZXF1ZXN0EhEKCXdvcmtlcl9pZBgBIAEoCSJMChNEcmFpbldvcmtlclJlc3BvbnNlEg0KBW5vZGVzGAEgAygJEiYKCGNvdmVyYWdlGBQgASgLMhQucmVwYXJ0by52MS5Db3ZlcmFnZSIZChdDcmVhdGVDaGVja3BvaW50UmVxdWVzdCItChhDcmVhdGVDaGVja3BvaW50UmVzcG9uc2USEQoJZGlyZWN0b3J5GAEgASgJIk4KFExpc3RUZXh0UGVlcnNSZXF1ZXN0EhEKCXBhZ2Vfc2l6ZRgBIAEoBRISCgpwYWdlX3Rva2VuGAIgASgJEg8KB2NsdXN0ZXIYFCABKAgiggEKFUxpc3RUZXh0UGVlcnNSZXNwb25zZRIoCgp0ZXh0X3BlZXJzGAEgAygLMhQucmVwYXJ0by52MS5UZXh0UGVlchIXCg9uZXh0X3BhZ2VfdG9rZW4YAiABKAkSJgoIY292ZXJhZ2UYFCABKAsyFC5yZXBhcnRvLnYxLkNvdmVyYWdlIu4BCghUZXh0UGVlchISCgphZGFwdGVyX2lkGAEgASgJEiYKBGtpbmQYAiABKA4yGC5yZXBhcnRvLnYxLlRleHRQZWVyS2luZBIPCgdhZGRyZXNzGAMgASgJEgwKBHBvcnQYBCABKAkSEwoLY29ubmVjdGlvbnMYBSABKAUSMQoOZmlyc3Rfc2Vlbl9hZ28YBiABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SMAoNbGFzdF9zZWVuX2FnbxgHIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhINCgV0YXNrcxgIIAEoAyJjChZSZXBvcnRUZXh0UGVlcnNSZXF1ZXN0EhIKCmFkYXB0ZXJfaWQYASABKAkSKAoKdGV4dF9wZWVycxgCIAMoCzIULnJlcGFydG8udjEuVGV4dFBlZXISCwoDcnVuGAMgASgJIhkKF1JlcG9ydFRleHRQZWVyc1Jlc3BvbnNlIicKFEdldFNlcnZlckluZm9SZXF1ZXN0Eg8KB2NsdXN0ZXIYASABKAgi4AUKFUdldFNlcnZlckluZm9SZXNwb25zZRIPCgd2ZXJzaW9uGAEgASgJEhIKCmdvX3ZlcnNpb24YAiABKAkSEQoJc2VydmVyX2lkGAMgASgJEikKBnVwdGltZRgEIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhIQCghkcmFpbmluZxgFIAEoCBIPCgd3b3JrZXJzGAYgASgDEg4KBnF1ZXVlZBgHIAEoAxIRCglzY2hlZHVsZWQYCCABKAMSDwoHcnVubmluZxgJIAEoAxINCgVieXRlcxgKIAEoAxIoCgZsaW1pdHMYCyABKAsyGC5yZXBhcnRvLnYxLlNlcnZlckxpbWl0cxINCgVzdG9yZRgMIAEoCRITCgtzdG9yZV9lcnJvchgNIAEoCRIoCgR0aW1lGA4gASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIVCg1taXNzaW5nX25vZGVzGA8gAygJEiUKBmNhbGxlchgQIAEoCzIVLnJlcGFydG8udjEuUHJpbmNpcGFsEhkKEWNvbnRyYWN0X3ZlcnNpb25zGBEgAygJEhAKCGZlYXR1cmVzGBIgAygJEiYKCGNvdmVyYWdlGBQgASgLMhQucmVwYXJ0by52MS5Db3ZlcmFnZRIhCgZzdGFsbHMYFSADKAsyES5yZXBhcnRvLnYxLlN0YWxsEgwKBG5vZGUYHiABKAkSVwoUbWlzc2luZ19mb3JfYWRvcHRpb24YHyADKAsyOS5yZXBhcnRvLnYxLkdldFNlcnZlckluZm9SZXNwb25zZS5NaXNzaW5nRm9yQWRvcHRpb25FbnRyeRIuCg1hdXRoX3dhcm5pbmdzGCggAygLMhcucmVwYXJ0by52MS5BdXRoV2FybmluZxo5ChdNaXNzaW5nRm9yQWRvcHRpb25FbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAM6AjgBIkEKC0F1dGhXYXJuaW5nEhEKCXByaW5jaXBhbBgBIAEoCRIPCgdwcm9ibGVtGAIgASgJEg4KBnJlbWVkeRgDIAEoCSKGAQoFU3RhbGwSDAoEa2luZBgBIAEoCRIQCghmdW5jdGlvbhgCIAEoCRIPCgdwcm9ibGVtGAMgASgJEg4KBnJlbWVkeRgEIAEoCRIuCgtzdGFsbGVkX2ZvchgFIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhIMCgRub2RlGAYgASgJIrcDCgxTZXJ2ZXJMaW1pdHMSGQoRbWF4X3BheWxvYWRfYnl0ZXMYASABKAMSGQoRbWF4X21lc3NhZ2VfYnl0ZXMYAiABKAMSGAoQbWF4X3F1ZXVlZF90YXNrcxgDIAEoAxIRCgltYXhfYnl0ZXMYBCABKAMSIQoZbWF4X2Z1bmN0aW9uX3F1ZXVlZF90YXNrcxgFIAEoAxIhChltYXhfZnVuY3Rpb25fcXVldWVkX2J5dGVzGAYgASgDEjIKD2RlZmF1bHRfdGltZW91dBgHIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhIuCgttYXhfdGltZW91dBgIIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhI1ChJoZWFydGJlYXRfaW50ZXJ2YWwYCSABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SMwoQcmVjb25uZWN0X3dpbmRvdxgKIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhIWCg5taW5fYmxvYl9ieXRlcxgLIAEoAxIWCg5tYXhfYmxvYl9ieXRlcxgMIAEoAyIUChJHZXRTZXR0aW5nc1JlcXVlc3QiZwoTR2V0U2V0dGluZ3NSZXNwb25zZRIlCghzZXR0aW5ncxgBIAMoCzITLnJlcGFydG8udjEuU2V0dGluZxIpCgpwcmluY2lwYWxzGAIgAygLMhUucmVwYXJ0by52MS5QcmluY2lwYWwiNgoHU2V0dGluZxIMCgRuYW1lGAEgASgJEg0KBXZhbHVlGAIgASgJEg4KBnNvdXJjZRgDIAEoCSKxAQoJUHJpbmNpcGFsEgwKBG5hbWUYASABKAkSDgoGc3VibWl0GAIgAygJEgwKBHdvcmsYAyADKAkSEgoKYWRtaW5pc3RlchgEIAEoCBIPCgdtb25pdG9yGAUgASgIEg8KB29ic2VydmUYBiABKAgSEAoIcGF5bG9hZHMYByABKAgSEAoIc2NoZWR1bGUYKyADKAkSDgoGYW5zd2VyGAggAygJEg4KBm1lbWJlchgeIAEoCSISChBMaXN0Tm9kZXNSZXF1ZXN0IkgKEUxpc3ROb2Rlc1Jlc3BvbnNlEh8KBW5vZGVzGAEgAygLMhAucmVwYXJ0by52MS5Ob2RlEhIKCmxpbmtfZXJyb3IYAiABKAki4wEKBE5vZGUSDAoEbmFtZRgBIAEoCRIPCgdhZGRyZXNzGAIgASgJEg8KB3ZlcnNpb24YAyABKAkSDAoEc2VsZhgEIAEoCBIRCgljb25uZWN0ZWQYBSABKAgSMAoNbGFzdF9iZWF0X2FnbxgGIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhIlCghqb3VybmFscxgHIAMoCzITLnJlcGFydG8udjEuSm91cm5hbBINCgV0YXNrcxgIIAEoAxIiCgRsaW5rGAkgASgLMhQucmVwYXJ0by52MS5Ob2RlTGluayLDAgoITm9kZUxpbmsSEQoJY29ubmVjdGVkGAEgASgIEhAKCGRyYWluaW5nGAIgASgIEjcKCmZyZWVfc2xvdHMYAyADKAsyIy5yZXBhcnRvLnYxLk5vZGVMaW5rLkZyZWVTbG90c0VudHJ5EhMKC2hhbmRlZF9vdmVyGAQgASgDEhAKCHJldHVybmVkGAUgASgDEg0KBXRha2VuGAYgASgDEg8KB3JlZnVzZWQYByABKAMSLQoKcm91bmRfdHJpcBgIIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhIxCg5sYXN0X2hlYXJkX2FnbxgJIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhowCg5GcmVlU2xvdHNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAU6AjgBIiQKB0pvdXJuYWwSCgoCaWQYASABKA0SDQoFZXBvY2gYAiABKA0qZwoHQmFsYW5jZRIXChNCQUxBTkNFX1VOU1BFQ0lGSUVEEAASFgoSQkFMQU5DRV9MRUFTVF9CVVNZEAESEgoOQkFMQU5DRV9CWV9LRVkQAhIXChNCQUxBTkNFX1JPVU5EX1JPQklOEAMqRQoFU2NvcGUSFQoRU0NPUEVfVU5TUEVDSUZJRUQQABIRCg1TQ09QRV9DTFVTVEVSEAESEgoOU0NPUEVfQkFMQU5DRVIQAipPCghLZXlPcmRlchIZChVLRVlfT1JERVJfVU5TUEVDSUZJRUQQABIUChBLRVlfT1JERVJfU1RSSUNUEAESEgoOS0VZX09SREVSX05PTkUQAip+CgdPbkxpbWl0EhgKFE9OX0xJTUlUX1VOU1BFQ0lGSUVEEAASEwoPT05fTElNSVRfUkVGVVNFEAESGAoUT05fTElNSVRfS0VFUF9MQVRFU1QQAhIRCg1PTl9MSU1JVF9XQUlUEAMSFwoTT05fTElNSVRfS0VFUF9GSVJTVBAEKj0KBUFkbWl0EhUKEUFETUlUX1VOU1BFQ0lGSUVEEAASHQoZQURNSVRfV09VTERfTUVFVF9ERUFETElORRABKmQKDFRleHRQZWVyS2luZBIeChpURVhUX1BFRVJfS0lORF9VTlNQRUNJRklFRBAAEhkKFVRFWFRfUEVFUl9LSU5EX0NMSUVOVBABEhkKFVRFWFRfUEVFUl9LSU5EX1dPUktFUhACMpoLCgxBZG1pblNlcnZpY2USXgoLTGlzdFdvcmtlcnMSHi5yZXBhcnRvLnYxLkxpc3RXb3JrZXJzUmVxdWVzdBofLnJlcGFydG8udjEuTGlzdFdvcmtlcnNSZXNwb25zZSIOkAIB8vEoB29ic2VydmUSZAoNTGlzdEZ1bmN0aW9ucxIgLnJlcGFydG8udjEuTGlzdEZ1bmN0aW9uc1JlcXVlc3QaIS5yZXBhcnRvLnYxLkxpc3RGdW5jdGlvbnNSZXNwb25zZSIOkAIB8vEoB29ic2VydmUSZAoNR2V0U2VydmVySW5mbxIgLnJlcGFydG8udjEuR2V0U2VydmVySW5mb1JlcXVlc3QaIS5yZXBhcnRvLnYxLkdldFNlcnZlckluZm9SZXNwb25zZSIOkAIB8vEoB2FueWJvZHkSZAoNUGF1c2VGdW5jdGlvbhIgLnJlcGFydG8udjEuUGF1c2VGdW5jdGlvblJlcXVlc3QaIS5yZXBhcnRvLnYxLlBhdXNlRnVuY3Rpb25SZXNwb25zZSIO8vEoCmFkbWluaXN0ZXISZwoOUmVzdW1lRnVuY3Rpb24SIS5yZXBhcnRvLnYxLlJlc3VtZUZ1bmN0aW9uUmVxdWVzdBoiLnJlcGFydG8udjEuUmVzdW1lRnVuY3Rpb25SZXNwb25zZSIO8vEoCmFkbWluaXN0ZXIScAoRU2V0RnVuY3Rpb25MaW1pdHMSJC5yZXBhcnRvLnYxLlNldEZ1bmN0aW9uTGltaXRzUmVxdWVzdBolLnJlcGFydG8udjEuU2V0RnVuY3Rpb25MaW1pdHNSZXNwb25zZSIO8vEoCmFkbWluaXN0ZXIScAoRR2V0RnVuY3Rpb25MaW1pdHMSJC5yZXBhcnRvLnYxLkdldEZ1bmN0aW9uTGltaXRzUmVxdWVzdBolLnJlcGFydG8udjEuR2V0RnVuY3Rpb25MaW1pdHNSZXNwb25zZSIOkAIB8vEoB29ic2VydmUSVQoITGlzdEtleXMSGy5yZXBhcnRvLnYxLkxpc3RLZXlzUmVxdWVzdBocLnJlcGFydG8udjEuTGlzdEtleXNSZXNwb25zZSIOkAIB8vEoB29ic2VydmUSXgoLRHJhaW5Xb3JrZXISHi5yZXBhcnRvLnYxLkRyYWluV29ya2VyUmVxdWVzdBofLnJlcGFydG8udjEuRHJhaW5Xb3JrZXJSZXNwb25zZSIO8vEoCmFkbWluaXN0ZXISbQoQQ3JlYXRlQ2hlY2twb2ludBIjLnJlcGFydG8udjEuQ3JlYXRlQ2hlY2twb2ludFJlcXVlc3QaJC5yZXBhcnRvLnYxLkNyZWF0ZUNoZWNrcG9pbnRSZXNwb25zZSIO8vEoCmFkbWluaXN0ZXISWAoJTGlzdE5vZGVzEhwucmVwYXJ0by52MS5MaXN0Tm9kZXNSZXF1ZXN0Gh0ucmVwYXJ0by52MS5MaXN0Tm9kZXNSZXNwb25zZSIOkAIB8vEoB29ic2VydmUSXgoLR2V0U2V0dGluZ3MSHi5yZXBhcnRvLnYxLkdldFNldHRpbmdzUmVxdWVzdBofLnJlcGFydG8udjEuR2V0U2V0dGluZ3NSZXNwb25zZSIOkAIB8vEoB29ic2VydmUSZAoNTGlzdFRleHRQZWVycxIgLnJlcGFydG8udjEuTGlzdFRleHRQZWVyc1JlcXVlc3QaIS5yZXBhcnRvLnYxLkxpc3RUZXh0UGVlcnNSZXNwb25zZSIOkAIB8vEoB29ic2VydmUSZQoPUmVwb3J0VGV4dFBlZXJzEiIucmVwYXJ0by52MS5SZXBvcnRUZXh0UGVlcnNSZXF1ZXN0GiMucmVwYXJ0by52MS5SZXBvcnRUZXh0UGVlcnNSZXNwb25zZSIJ8vEoBWFkYXB0OkEKC2FkbWluX3JpZ2h0Eh4uZ29vZ2xlLnByb3RvYnVmLk1ldGhvZE9wdGlvbnMYno4FIAEoCVIKYWRtaW5SaWdodEIiWiByZXBhcnRvL2dlbi9yZXBhcnRvL3YxO3JlcGFydG92MWIGcHJvdG8z", [file_google_protobuf_descriptor, file_google_protobuf_duration, file_google_protobuf_timestamp]);
+  fileDesc("ChZyZXBhcnRvL3YxL2FkbWluLnByb3RvEgpyZXBhcnRvLnYxIpMBCghDb3ZlcmFnZRIMCgRub2RlGAEgASgJEg0KBW5vZGVzGAIgAygJEhQKDHNpbGVudF9ub2RlcxgDIAMoCRIWCg5vdXRkYXRlZF9ub2RlcxgEIAMoCRIVCg11bmFza2VkX25vZGVzGAUgAygJEhQKDGxpbmtlZF9ub2RlcxgGIAMoCRIPCgdjdXRfb2ZmGAcgASgIIl4KEkxpc3RXb3JrZXJzUmVxdWVzdBIQCghmdW5jdGlvbhgBIAEoCRIRCglwYWdlX3NpemUYAiABKAUSEgoKcGFnZV90b2tlbhgDIAEoCRIPCgdjbHVzdGVyGBQgASgIIqcBChNMaXN0V29ya2Vyc1Jlc3BvbnNlEiMKB3dvcmtlcnMYASADKAsyEi5yZXBhcnRvLnYxLldvcmtlchIXCg9uZXh0X3BhZ2VfdG9rZW4YAiABKAkSKgoLY3Jhc2hfbG9vcHMYAyADKAsyFS5yZXBhcnRvLnYxLkNyYXNoTG9vcBImCghjb3ZlcmFnZRgUIAEoCzIULnJlcGFydG8udjEuQ292ZXJhZ2UijAEKCUNyYXNoTG9vcBIRCgl3b3JrZXJfaWQYASABKAkSDAoEaG9zdBgCIAEoCRIOCgZsb3NzZXMYAyABKAUSMAoNbGFzdF9sb3N0X2FnbxgEIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhIOCgZyZWFzb24YBSABKAkSDAoEbm9kZRgUIAEoCSL2BAoGV29ya2VyEhEKCXdvcmtlcl9pZBgBIAEoCRISCgpzZXNzaW9uX2lkGAIgASgJEg8KB2FkZHJlc3MYAyABKAkSEQoJZnVuY3Rpb25zGAQgAygJEg0KBXNsb3RzGAUgASgFEhIKCmZyZWVfc2xvdHMYBiABKAUSLgoGbGFiZWxzGAcgAygLMh4ucmVwYXJ0by52MS5Xb3JrZXIuTGFiZWxzRW50cnkSDQoFYnVpbGQYCCABKAkSEAoIZHJhaW5pbmcYCSABKAgSMAoNY29ubmVjdGVkX2ZvchgKIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhIxCg5sYXN0X2hlYXJkX2FnbxgLIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhISCgp0YXNrc19kb25lGAwgASgDEiQKB3J1bm5pbmcYDSADKAsyEy5yZXBhcnRvLnYxLlJ1bm5pbmcSGQoRbWF4X3BheWxvYWRfYnl0ZXMYDiABKAMSEwoLc3R1Y2tfc2xvdHMYDyABKAUSMQoOaWRsZV9mb3Jfc3RvcmUYECABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SFAoMdGFza3NfZmFpbGVkGBEgASgDEhkKEWZhaWxpbmdfZnVuY3Rpb25zGBIgAygJEhIKCmhlbGRfc2xvdHMYEyABKAUSDAoEbm9kZRgUIAEoCRIpCgZyZWNlbnQYFSADKAsyGS5yZXBhcnRvLnYxLldvcmtlckZpZ3VyZXMaLQoLTGFiZWxzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASLlAQoNV29ya2VyRmlndXJlcxIQCghmdW5jdGlvbhgBIAEoCRINCgV0YXNrcxgCIAEoAxINCgVzaGFyZRgDIAEoARIOCgZlcnJvcnMYBCABKAMSKwoIcnVuX3RpbWUYBSABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SFAoMdGltZXNfbWVkaWFuGAYgASgBEiQKB2NvbmNlcm4YByABKA4yEy5yZXBhcnRvLnYxLkNvbmNlcm4SKwoKbGFzdF9lcnJvchgIIAEoCzIXLnJlcGFydG8udjEuUmVjZW50RXJyb3IifQoLUmVjZW50RXJyb3ISDgoGcmVhc29uGAEgASgJEhIKCmVycm9yX3R5cGUYAiABKAkSDwoHbWVzc2FnZRgDIAEoCRIRCgl3b3JrZXJfaWQYBCABKAkSJgoDYWdvGAUgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uIkYKDkdldFBvb2xSZXF1ZXN0EhAKCGZ1bmN0aW9uGAEgASgJEhEKCXBhZ2Vfc2l6ZRgCIAEoBRIPCgdjbHVzdGVyGBQgASgIIp0BCg9HZXRQb29sUmVzcG9uc2USIwoHd29ya2VycxgBIAMoCzISLnJlcGFydG8udjEuV29ya2VyEhUKDXRvdGFsX3dvcmtlcnMYAiABKAMSJgoGZXJyb3JzGAMgAygLMhYucmVwYXJ0by52MS5DYWxsRXJyb3JzEiYKCGNvdmVyYWdlGBQgASgLMhQucmVwYXJ0by52MS5Db3ZlcmFnZSKoAQoKQ2FsbEVycm9ycxIoCgdvdXRjb21lGAEgASgOMhcucmVwYXJ0by52MS5DYWxsT3V0Y29tZRINCgVjb3VudBgCIAEoAxIsCglmaXJzdF9hZ28YAyABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SJQoEbGFzdBgEIAEoCzIXLnJlcGFydG8udjEuUmVjZW50RXJyb3ISDAoEbm9kZRgUIAEoCSKhAQoJQ2FsbFJhdGVzEhEKCXN1Y2NlZWRlZBgBIAEoARIQCghyZWplY3RlZBgCIAEoARIOCgZmYWlsZWQYAyABKAESEQoJdGltZWRfb3V0GAQgASgBEhMKC25vdF9zdGFydGVkGAUgASgBEg8KB3JlZnVzZWQYBiABKAESEwoLY2FsbGVyX2xlZnQYByABKAESEQoJY2FuY2VsbGVkGAggASgBIioKF0xpc3RQb29sUHJvYmxlbXNSZXF1ZXN0Eg8KB2NsdXN0ZXIYFCABKAgigAEKGExpc3RQb29sUHJvYmxlbXNSZXNwb25zZRIpCghwcm9ibGVtcxgBIAMoCzIXLnJlcGFydG8udjEuUG9vbFByb2JsZW0SEQoJdHJ1bmNhdGVkGAIgASgIEiYKCGNvdmVyYWdlGBQgASgLMhQucmVwYXJ0by52MS5Db3ZlcmFnZSKjAwoLUG9vbFByb2JsZW0SDAoEa2luZBgBIAEoCRIQCghmdW5jdGlvbhgCIAEoCRIRCgl3b3JrZXJfaWQYAyABKAkSDwoHcHJvYmxlbRgEIAEoCRIOCgZyZW1lZHkYBSABKAkSDwoHY29tbWFuZBgGIAEoCRIpCgZ3YWl0ZWQYByABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SFgoOY2FsbGVyX2h1bmdfdXAYCCABKAgSDQoFc2xvdHMYCSABKAUSLQoKdG9va19hbG9uZRgKIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhIuCgt0b29rX2xhdGVseRgLIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhIrCghtYXhfd2FpdBgMIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhIWCg5saW1pdHNfaW5fZmlsZRgNIAEoCBIrCgpsYXN0X2Vycm9yGA4gASgLMhcucmVwYXJ0by52MS5SZWNlbnRFcnJvchIMCgRub2RlGBQgASgJIrQBCgdSdW5uaW5nEg8KB3Rhc2tfaWQYASABKAkSEAoIZnVuY3Rpb24YAiABKAkSDwoHYXR0ZW1wdBgDIAEoBRIuCgtydW5uaW5nX2ZvchgEIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhIRCgljYW5jZWxsZWQYBSABKAgSGAoQcHJvZ3Jlc3NfcGVyY2VudBgGIAEoARIYChBwcm9ncmVzc19tZXNzYWdlGAcgASgJIk4KFExpc3RGdW5jdGlvbnNSZXF1ZXN0EhEKCXBhZ2Vfc2l6ZRgBIAEoBRISCgpwYWdlX3Rva2VuGAIgASgJEg8KB2NsdXN0ZXIYAyABKAgimAEKFUxpc3RGdW5jdGlvbnNSZXNwb25zZRInCglmdW5jdGlvbnMYASADKAsyFC5yZXBhcnRvLnYxLkZ1bmN0aW9uEhcKD25leHRfcGFnZV90b2tlbhgCIAEoCRIVCg1taXNzaW5nX25vZGVzGAMgAygJEiYKCGNvdmVyYWdlGBQgASgLMhQucmVwYXJ0by52MS5Db3ZlcmFnZSLBBAoIRnVuY3Rpb24SDAoEbmFtZRgBIAEoCRIPCgd3b3JrZXJzGAIgASgFEhIKCmZyZWVfc2xvdHMYAyABKAUSDgoGcXVldWVkGAQgASgDEhQKDHF1ZXVlZF9ieXRlcxgFIAEoAxIPCgdydW5uaW5nGAYgASgDEhEKCXNjaGVkdWxlZBgHIAEoAxItCgpvbGRlc3RfYWdlGAggASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEhwKFHN1Ym1pdHRlZF9wZXJfc2Vjb25kGAkgASgBEhsKE2ZpbmlzaGVkX3Blcl9zZWNvbmQYCiABKAESEQoJc3VibWl0dGVkGAsgASgDEhEKCXN1Y2NlZWRlZBgMIAEoAxIOCgZmYWlsZWQYDSABKAMSEQoJY2FuY2VsbGVkGA4gASgDEg8KB2V4cGlyZWQYDyABKAMSDwoHcmV0cmllZBgQIAEoAxIOCgZwYXVzZWQYESABKAgSLQoQZGlzcGF0Y2hfbGF0ZW5jeRgSIAEoCzITLnJlcGFydG8udjEuTGF0ZW5jeRIlCghydW5fdGltZRgTIAEoCzITLnJlcGFydG8udjEuTGF0ZW5jeRIMCgRsb3N0GBQgASgDEioKBmxpbWl0cxgeIAEoCzIaLnJlcGFydG8udjEuRnVuY3Rpb25MaW1pdHMSDAoEa2V5cxgfIAEoAxIPCgdsaW1pdGVkGCAgASgDEiQKBWNhbGxzGCEgASgLMhUucmVwYXJ0by52MS5DYWxsUmF0ZXMiaAoHTGF0ZW5jeRINCgVjb3VudBgBIAEoAxImCgNwNTAYAiABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SJgoDcDk5GAMgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uIigKFFBhdXNlRnVuY3Rpb25SZXF1ZXN0EhAKCGZ1bmN0aW9uGAEgASgJIisKFVBhdXNlRnVuY3Rpb25SZXNwb25zZRISCgp3YXNfcGF1c2VkGAEgASgIIikKFVJlc3VtZUZ1bmN0aW9uUmVxdWVzdBIQCghmdW5jdGlvbhgBIAEoCSIsChZSZXN1bWVGdW5jdGlvblJlc3BvbnNlEhIKCndhc19wYXVzZWQYASABKAgi7gUKDkZ1bmN0aW9uTGltaXRzEhMKC21heF9ydW5uaW5nGAEgASgFEh4KBHJhdGUYAiABKAsyEC5yZXBhcnRvLnYxLlJhdGUSFwoPa2V5X21heF9ydW5uaW5nGAMgASgFEiIKCGtleV9yYXRlGAQgASgLMhAucmVwYXJ0by52MS5SYXRlEioKC2tleV93ZWlnaHRzGAUgAygLMhUucmVwYXJ0by52MS5LZXlXZWlnaHQSJQoIb25fbGltaXQYBiABKA4yEy5yZXBhcnRvLnYxLk9uTGltaXQSIAoFYWRtaXQYByABKA4yES5yZXBhcnRvLnYxLkFkbWl0EiAKBXNjb3BlGAggASgOMhEucmVwYXJ0by52MS5TY29wZRInCglrZXlfb3JkZXIYCSABKA4yFC5yZXBhcnRvLnYxLktleU9yZGVyEi8KDGtleV9kZWJvdW5jZRgKIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhI2ChNrZXlfbWF4X3J1bm5pbmdfZm9yGAsgAygLMhkucmVwYXJ0by52MS5LZXlNYXhSdW5uaW5nEikKDGtleV9yYXRlX2ZvchgMIAMoCzITLnJlcGFydG8udjEuS2V5UmF0ZRIcChRkZWZhdWx0X21heF9hdHRlbXB0cxgNIAEoBRI6ChdkZWZhdWx0X2F0dGVtcHRfdGltZW91dBgOIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhI0ChFkZWZhdWx0X3JldGVudGlvbhgPIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhIzChBrZXlfZGVib3VuY2VfbWF4GBAgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEiQKB2JhbGFuY2UYESABKA4yEy5yZXBhcnRvLnYxLkJhbGFuY2USKwoIbWF4X3dhaXQYEiABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24iNQoNS2V5TWF4UnVubmluZxIPCgdwYXR0ZXJuGAEgASgJEhMKC21heF9ydW5uaW5nGAIgASgFIjoKB0tleVJhdGUSDwoHcGF0dGVybhgBIAEoCRIeCgRyYXRlGAIgASgLMhAucmVwYXJ0by52MS5SYXRlIkwKBFJhdGUSDQoFY291bnQYASABKAUSJgoDcGVyGAIgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEg0KBWJ1cnN0GAMgASgFIiwKCUtleVdlaWdodBIPCgdwYXR0ZXJuGAEgASgJEg4KBndlaWdodBgCIAEoBSJYChhTZXRGdW5jdGlvbkxpbWl0c1JlcXVlc3QSEAoIZnVuY3Rpb24YASABKAkSKgoGbGltaXRzGAIgASgLMhoucmVwYXJ0by52MS5GdW5jdGlvbkxpbWl0cyIbChlTZXRGdW5jdGlvbkxpbWl0c1Jlc3BvbnNlIiwKGEdldEZ1bmN0aW9uTGltaXRzUmVxdWVzdBIQCghmdW5jdGlvbhgBIAEoCSJYChlHZXRGdW5jdGlvbkxpbWl0c1Jlc3BvbnNlEioKBmxpbWl0cxgBIAEoCzIaLnJlcGFydG8udjEuRnVuY3Rpb25MaW1pdHMSDwoHaW5fZmlsZRgCIAEoCCJbCg9MaXN0S2V5c1JlcXVlc3QSEAoIZnVuY3Rpb24YASABKAkSEgoKa2V5X3ByZWZpeBgCIAEoCRIRCglwYWdlX3NpemUYAyABKAUSDwoHY2x1c3RlchgUIAEoCCJoChBMaXN0S2V5c1Jlc3BvbnNlEh0KBGtleXMYASADKAsyDy5yZXBhcnRvLnYxLktleRINCgV0b3RhbBgCIAEoAxImCghjb3ZlcmFnZRgUIAEoCzIULnJlcGFydG8udjEuQ292ZXJhZ2Ui1AEKA0tleRILCgNrZXkYASABKAkSDQoFb3duZXIYAiABKAkSDgoGcXVldWVkGAMgASgDEg8KB3J1bm5pbmcYBCABKAMSDgoGd2VpZ2h0GAUgASgFEg8KB2xpbWl0ZWQYBiABKAgSMAoNbmV4dF90b2tlbl9pbhgHIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhItCgpvbGRlc3RfYWdlGAggASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEg4KBmJlaGluZBgJIAEoAyInChJEcmFpbldvcmtlclJlcXVlc3QSEQoJd29ya2VyX2lkGAEgASgJIkwKE0RyYWluV29ya2VyUmVzcG9uc2USDQoFbm9kZXMYASADKAkSJgoIY292ZXJhZ2UYFCABKAsyFC5yZXBhcnRvLnYxLkNvdmVyYWdlIhkKF0NyZWF0ZUNoZWNrcG9pbnRSZXF1ZXN0Ii0KGENyZWF0ZUNoZWNrcG9pbnRSZXNwb25zZRIRCglkaXJlY3RvcnkYASABKAkiTgoUTGlzdFRleHRQZWVyc1JlcXVlc3QSEQoJcGFnZV9zaXplGAEgASgFEhIKCnBhZ2VfdG9rZW4YAiABKAkSDwoHY2x1c3RlchgUIAEoCCKCAQoVTGlzdFRleHRQZWVyc1Jlc3BvbnNlEigKCnRleHRfcGVlcnMYASADKAsyFC5yZXBhcnRvLnYxLlRleHRQZWVyEhcKD25leHRfcGFnZV90b2tlbhgCIAEoCRImCghjb3ZlcmFnZRgUIAEoCzIULnJlcGFydG8udjEuQ292ZXJhZ2Ui7gEKCFRleHRQZWVyEhIKCmFkYXB0ZXJfaWQYASABKAkSJgoEa2luZBgCIAEoDjIYLnJlcGFydG8udjEuVGV4dFBlZXJLaW5kEg8KB2FkZHJlc3MYAyABKAkSDAoEcG9ydBgEIAEoCRITCgtjb25uZWN0aW9ucxgFIAEoBRIxCg5maXJzdF9zZWVuX2FnbxgGIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhIwCg1sYXN0X3NlZW5fYWdvGAcgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEg0KBXRhc2tzGAggASgDImMKFlJlcG9ydFRleHRQZWVyc1JlcXVlc3QSEgoKYWRhcHRlcl9pZBgBIAEoCRIoCgp0ZXh0X3BlZXJzGAIgAygLMhQucmVwYXJ0by52MS5UZXh0UGVlchILCgNydW4YAyABKAkiGQoXUmVwb3J0VGV4dFBlZXJzUmVzcG9uc2UiJwoUR2V0U2VydmVySW5mb1JlcXVlc3QSDwoHY2x1c3RlchgBIAEoCCLgBQoVR2V0U2VydmVySW5mb1Jlc3BvbnNlEg8KB3ZlcnNpb24YASABKAkSEgoKZ29fdmVyc2lvbhgCIAEoCRIRCglzZXJ2ZXJfaWQYAyABKAkSKQoGdXB0aW1lGAQgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEhAKCGRyYWluaW5nGAUgASgIEg8KB3dvcmtlcnMYBiABKAMSDgoGcXVldWVkGAcgASgDEhEKCXNjaGVkdWxlZBgIIAEoAxIPCgdydW5uaW5nGAkgASgDEg0KBWJ5dGVzGAogASgDEigKBmxpbWl0cxgLIAEoCzIYLnJlcGFydG8udjEuU2VydmVyTGltaXRzEg0KBXN0b3JlGAwgASgJEhMKC3N0b3JlX2Vycm9yGA0gASgJEigKBHRpbWUYDiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEhUKDW1pc3Npbmdfbm9kZXMYDyADKAkSJQoGY2FsbGVyGBAgASgLMhUucmVwYXJ0by52MS5QcmluY2lwYWwSGQoRY29udHJhY3RfdmVyc2lvbnMYESADKAkSEAoIZmVhdHVyZXMYEiADKAkSJgoIY292ZXJhZ2UYFCABKAsyFC5yZXBhcnRvLnYxLkNvdmVyYWdlEiEKBnN0YWxscxgVIAMoCzIRLnJlcGFydG8udjEuU3RhbGwSDAoEbm9kZRgeIAEoCRJXChRtaXNzaW5nX2Zvcl9hZG9wdGlvbhgfIAMoCzI5LnJlcGFydG8udjEuR2V0U2VydmVySW5mb1Jlc3BvbnNlLk1pc3NpbmdGb3JBZG9wdGlvbkVudHJ5Ei4KDWF1dGhfd2FybmluZ3MYKCADKAsyFy5yZXBhcnRvLnYxLkF1dGhXYXJuaW5nGjkKF01pc3NpbmdGb3JBZG9wdGlvbkVudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoAzoCOAEiQQoLQXV0aFdhcm5pbmcSEQoJcHJpbmNpcGFsGAEgASgJEg8KB3Byb2JsZW0YAiABKAkSDgoGcmVtZWR5GAMgASgJIoYBCgVTdGFsbBIMCgRraW5kGAEgASgJEhAKCGZ1bmN0aW9uGAIgASgJEg8KB3Byb2JsZW0YAyABKAkSDgoGcmVtZWR5GAQgASgJEi4KC3N0YWxsZWRfZm9yGAUgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEgwKBG5vZGUYBiABKAkitwMKDFNlcnZlckxpbWl0cxIZChFtYXhfcGF5bG9hZF9ieXRlcxgBIAEoAxIZChFtYXhfbWVzc2FnZV9ieXRlcxgCIAEoAxIYChBtYXhfcXVldWVkX3Rhc2tzGAMgASgDEhEKCW1heF9ieXRlcxgEIAEoAxIhChltYXhfZnVuY3Rpb25fcXVldWVkX3Rhc2tzGAUgASgDEiEKGW1heF9mdW5jdGlvbl9xdWV1ZWRfYnl0ZXMYBiABKAMSMgoPZGVmYXVsdF90aW1lb3V0GAcgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEi4KC21heF90aW1lb3V0GAggASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEjUKEmhlYXJ0YmVhdF9pbnRlcnZhbBgJIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhIzChByZWNvbm5lY3Rfd2luZG93GAogASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEhYKDm1pbl9ibG9iX2J5dGVzGAsgASgDEhYKDm1heF9ibG9iX2J5dGVzGAwgASgDIhQKEkdldFNldHRpbmdzUmVxdWVzdCJnChNHZXRTZXR0aW5nc1Jlc3BvbnNlEiUKCHNldHRpbmdzGAEgAygLMhMucmVwYXJ0by52MS5TZXR0aW5nEikKCnByaW5jaXBhbHMYAiADKAsyFS5yZXBhcnRvLnYxLlByaW5jaXBhbCI2CgdTZXR0aW5nEgwKBG5hbWUYASABKAkSDQoFdmFsdWUYAiABKAkSDgoGc291cmNlGAMgASgJIrEBCglQcmluY2lwYWwSDAoEbmFtZRgBIAEoCRIOCgZzdWJtaXQYAiADKAkSDAoEd29yaxgDIAMoCRISCgphZG1pbmlzdGVyGAQgASgIEg8KB21vbml0b3IYBSABKAgSDwoHb2JzZXJ2ZRgGIAEoCBIQCghwYXlsb2FkcxgHIAEoCBIQCghzY2hlZHVsZRgrIAMoCRIOCgZhbnN3ZXIYCCADKAkSDgoGbWVtYmVyGB4gASgJIhIKEExpc3ROb2Rlc1JlcXVlc3QiSAoRTGlzdE5vZGVzUmVzcG9uc2USHwoFbm9kZXMYASADKAsyEC5yZXBhcnRvLnYxLk5vZGUSEgoKbGlua19lcnJvchgCIAEoCSLjAQoETm9kZRIMCgRuYW1lGAEgASgJEg8KB2FkZHJlc3MYAiABKAkSDwoHdmVyc2lvbhgDIAEoCRIMCgRzZWxmGAQgASgIEhEKCWNvbm5lY3RlZBgFIAEoCBIwCg1sYXN0X2JlYXRfYWdvGAYgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEiUKCGpvdXJuYWxzGAcgAygLMhMucmVwYXJ0by52MS5Kb3VybmFsEg0KBXRhc2tzGAggASgDEiIKBGxpbmsYCSABKAsyFC5yZXBhcnRvLnYxLk5vZGVMaW5rIsMCCghOb2RlTGluaxIRCgljb25uZWN0ZWQYASABKAgSEAoIZHJhaW5pbmcYAiABKAgSNwoKZnJlZV9zbG90cxgDIAMoCzIjLnJlcGFydG8udjEuTm9kZUxpbmsuRnJlZVNsb3RzRW50cnkSEwoLaGFuZGVkX292ZXIYBCABKAMSEAoIcmV0dXJuZWQYBSABKAMSDQoFdGFrZW4YBiABKAMSDwoHcmVmdXNlZBgHIAEoAxItCgpyb3VuZF90cmlwGAggASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEjEKDmxhc3RfaGVhcmRfYWdvGAkgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uGjAKDkZyZWVTbG90c0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoBToCOAEiJAoHSm91cm5hbBIKCgJpZBgBIAEoDRINCgVlcG9jaBgCIAEoDSpwCgdDb25jZXJuEhcKE0NPTkNFUk5fVU5TUEVDSUZJRUQQABIQCgxDT05DRVJOX1NMT1cQARISCg5DT05DRVJOX0VSUk9SUxACEhEKDUNPTkNFUk5fU1RVQ0sQAxITCg9DT05DRVJOX0ZBSUxJTkcQBCqJAgoLQ2FsbE91dGNvbWUSHAoYQ0FMTF9PVVRDT01FX1VOU1BFQ0lGSUVEEAASGgoWQ0FMTF9PVVRDT01FX1NVQ0NFRURFRBABEhkKFUNBTExfT1VUQ09NRV9SRUpFQ1RFRBACEhcKE0NBTExfT1VUQ09NRV9GQUlMRUQQAxIaChZDQUxMX09VVENPTUVfVElNRURfT1VUEAQSHAoYQ0FMTF9PVVRDT01FX05PVF9TVEFSVEVEEAUSGAoUQ0FMTF9PVVRDT01FX1JFRlVTRUQQBhIcChhDQUxMX09VVENPTUVfQ0FMTEVSX0xFRlQQBxIaChZDQUxMX09VVENPTUVfQ0FOQ0VMTEVEEAgqZwoHQmFsYW5jZRIXChNCQUxBTkNFX1VOU1BFQ0lGSUVEEAASFgoSQkFMQU5DRV9MRUFTVF9CVVNZEAESEgoOQkFMQU5DRV9CWV9LRVkQAhIXChNCQUxBTkNFX1JPVU5EX1JPQklOEAMqRQoFU2NvcGUSFQoRU0NPUEVfVU5TUEVDSUZJRUQQABIRCg1TQ09QRV9DTFVTVEVSEAESEgoOU0NPUEVfQkFMQU5DRVIQAipPCghLZXlPcmRlchIZChVLRVlfT1JERVJfVU5TUEVDSUZJRUQQABIUChBLRVlfT1JERVJfU1RSSUNUEAESEgoOS0VZX09SREVSX05PTkUQAip+CgdPbkxpbWl0EhgKFE9OX0xJTUlUX1VOU1BFQ0lGSUVEEAASEwoPT05fTElNSVRfUkVGVVNFEAESGAoUT05fTElNSVRfS0VFUF9MQVRFU1QQAhIRCg1PTl9MSU1JVF9XQUlUEAMSFwoTT05fTElNSVRfS0VFUF9GSVJTVBAEKj0KBUFkbWl0EhUKEUFETUlUX1VOU1BFQ0lGSUVEEAASHQoZQURNSVRfV09VTERfTUVFVF9ERUFETElORRABKmQKDFRleHRQZWVyS2luZBIeChpURVhUX1BFRVJfS0lORF9VTlNQRUNJRklFRBAAEhkKFVRFWFRfUEVFUl9LSU5EX0NMSUVOVBABEhkKFVRFWFRfUEVFUl9LSU5EX1dPUktFUhACMt0MCgxBZG1pblNlcnZpY2USXgoLTGlzdFdvcmtlcnMSHi5yZXBhcnRvLnYxLkxpc3RXb3JrZXJzUmVxdWVzdBofLnJlcGFydG8udjEuTGlzdFdvcmtlcnNSZXNwb25zZSIOkAIB8vEoB29ic2VydmUSZAoNTGlzdEZ1bmN0aW9ucxIgLnJlcGFydG8udjEuTGlzdEZ1bmN0aW9uc1JlcXVlc3QaIS5yZXBhcnRvLnYxLkxpc3RGdW5jdGlvbnNSZXNwb25zZSIOkAIB8vEoB29ic2VydmUSUgoHR2V0UG9vbBIaLnJlcGFydG8udjEuR2V0UG9vbFJlcXVlc3QaGy5yZXBhcnRvLnYxLkdldFBvb2xSZXNwb25zZSIOkAIB8vEoB29ic2VydmUSbQoQTGlzdFBvb2xQcm9ibGVtcxIjLnJlcGFydG8udjEuTGlzdFBvb2xQcm9ibGVtc1JlcXVlc3QaJC5yZXBhcnRvLnYxLkxpc3RQb29sUHJvYmxlbXNSZXNwb25zZSIOkAIB8vEoB29ic2VydmUSZAoNR2V0U2VydmVySW5mbxIgLnJlcGFydG8udjEuR2V0U2VydmVySW5mb1JlcXVlc3QaIS5yZXBhcnRvLnYxLkdldFNlcnZlckluZm9SZXNwb25zZSIOkAIB8vEoB2FueWJvZHkSZAoNUGF1c2VGdW5jdGlvbhIgLnJlcGFydG8udjEuUGF1c2VGdW5jdGlvblJlcXVlc3QaIS5yZXBhcnRvLnYxLlBhdXNlRnVuY3Rpb25SZXNwb25zZSIO8vEoCmFkbWluaXN0ZXISZwoOUmVzdW1lRnVuY3Rpb24SIS5yZXBhcnRvLnYxLlJlc3VtZUZ1bmN0aW9uUmVxdWVzdBoiLnJlcGFydG8udjEuUmVzdW1lRnVuY3Rpb25SZXNwb25zZSIO8vEoCmFkbWluaXN0ZXIScAoRU2V0RnVuY3Rpb25MaW1pdHMSJC5yZXBhcnRvLnYxLlNldEZ1bmN0aW9uTGltaXRzUmVxdWVzdBolLnJlcGFydG8udjEuU2V0RnVuY3Rpb25MaW1pdHNSZXNwb25zZSIO8vEoCmFkbWluaXN0ZXIScAoRR2V0RnVuY3Rpb25MaW1pdHMSJC5yZXBhcnRvLnYxLkdldEZ1bmN0aW9uTGltaXRzUmVxdWVzdBolLnJlcGFydG8udjEuR2V0RnVuY3Rpb25MaW1pdHNSZXNwb25zZSIOkAIB8vEoB29ic2VydmUSVQoITGlzdEtleXMSGy5yZXBhcnRvLnYxLkxpc3RLZXlzUmVxdWVzdBocLnJlcGFydG8udjEuTGlzdEtleXNSZXNwb25zZSIOkAIB8vEoB29ic2VydmUSXgoLRHJhaW5Xb3JrZXISHi5yZXBhcnRvLnYxLkRyYWluV29ya2VyUmVxdWVzdBofLnJlcGFydG8udjEuRHJhaW5Xb3JrZXJSZXNwb25zZSIO8vEoCmFkbWluaXN0ZXISbQoQQ3JlYXRlQ2hlY2twb2ludBIjLnJlcGFydG8udjEuQ3JlYXRlQ2hlY2twb2ludFJlcXVlc3QaJC5yZXBhcnRvLnYxLkNyZWF0ZUNoZWNrcG9pbnRSZXNwb25zZSIO8vEoCmFkbWluaXN0ZXISWAoJTGlzdE5vZGVzEhwucmVwYXJ0by52MS5MaXN0Tm9kZXNSZXF1ZXN0Gh0ucmVwYXJ0by52MS5MaXN0Tm9kZXNSZXNwb25zZSIOkAIB8vEoB29ic2VydmUSXgoLR2V0U2V0dGluZ3MSHi5yZXBhcnRvLnYxLkdldFNldHRpbmdzUmVxdWVzdBofLnJlcGFydG8udjEuR2V0U2V0dGluZ3NSZXNwb25zZSIOkAIB8vEoB29ic2VydmUSZAoNTGlzdFRleHRQZWVycxIgLnJlcGFydG8udjEuTGlzdFRleHRQZWVyc1JlcXVlc3QaIS5yZXBhcnRvLnYxLkxpc3RUZXh0UGVlcnNSZXNwb25zZSIOkAIB8vEoB29ic2VydmUSZQoPUmVwb3J0VGV4dFBlZXJzEiIucmVwYXJ0by52MS5SZXBvcnRUZXh0UGVlcnNSZXF1ZXN0GiMucmVwYXJ0by52MS5SZXBvcnRUZXh0UGVlcnNSZXNwb25zZSIJ8vEoBWFkYXB0OkEKC2FkbWluX3JpZ2h0Eh4uZ29vZ2xlLnByb3RvYnVmLk1ldGhvZE9wdGlvbnMYno4FIAEoCVIKYWRtaW5SaWdodEIiWiByZXBhcnRvL2dlbi9yZXBhcnRvL3YxO3JlcGFydG92MWIGcHJvdG8z", [file_google_protobuf_descriptor, file_google_protobuf_duration, file_google_protobuf_timestamp]);
 
 /**
  * Coverage says, by their names, for which balancers a response speaks.
@@ -346,6 +346,14 @@ export type Worker = Message<"reparto.v1.Worker"> & {
    * @generated from field: string node = 20;
    */
   node: string;
+
+  /**
+   * How it does with up to 20 of its functions: the worst first, then the busiest. A function
+   * without recent tasks or trouble is left out. If the request names a function, only that one.
+   *
+   * @generated from field: repeated reparto.v1.WorkerFigures recent = 21;
+   */
+  recent: WorkerFigures[];
 };
 
 /**
@@ -354,6 +362,458 @@ export type Worker = Message<"reparto.v1.Worker"> & {
  */
 export const WorkerSchema: GenMessage<Worker> = /*@__PURE__*/
   messageDesc(file_reparto_v1_admin, 4);
+
+/**
+ * WorkerFigures compares a worker with the others of one function at one balancer. The recent tasks
+ * of a function are those of its last 15 to 30 s of work, or more if that is needed to have eight
+ * for each worker.
+ *
+ * @generated from message reparto.v1.WorkerFigures
+ */
+export type WorkerFigures = Message<"reparto.v1.WorkerFigures"> & {
+  /**
+   * @generated from field: string function = 1;
+   */
+  function: string;
+
+  /**
+   * The recent attempts that have ended at this worker, and their share of all, from 0 to 1.
+   *
+   * @generated from field: int64 tasks = 2;
+   */
+  tasks: bigint;
+
+  /**
+   * @generated from field: double share = 3;
+   */
+  share: number;
+
+  /**
+   * Those of them that count against the worker: errors, and timeouts that a healthy worker would
+   * not have had. A failure with a reason of the handler's own is no error.
+   *
+   * @generated from field: int64 errors = 4;
+   */
+  errors: bigint;
+
+  /**
+   * The mean time of its successes and of those timeouts; absent if there were none.
+   *
+   * @generated from field: google.protobuf.Duration run_time = 5;
+   */
+  runTime?: Duration;
+
+  /**
+   * `run_time` divided by that of the median worker; 0 if one of them is unknown.
+   *
+   * @generated from field: double times_median = 6;
+   */
+  timesMedian: number;
+
+  /**
+   * @generated from field: reparto.v1.Concern concern = 7;
+   */
+  concern: Concern;
+
+  /**
+   * Its latest error in this session and within an hour, also that of a job; absent if it had none.
+   *
+   * @generated from field: reparto.v1.RecentError last_error = 8;
+   */
+  lastError?: RecentError;
+};
+
+/**
+ * Describes the message reparto.v1.WorkerFigures.
+ * Use `create(WorkerFiguresSchema)` to create a new message.
+ */
+export const WorkerFiguresSchema: GenMessage<WorkerFigures> = /*@__PURE__*/
+  messageDesc(file_reparto_v1_admin, 5);
+
+/**
+ * RecentError is the latest of some similar errors. A balancer keeps it in memory for an hour.
+ *
+ * @generated from message reparto.v1.RecentError
+ */
+export type RecentError = Message<"reparto.v1.RecentError"> & {
+  /**
+   * As in Failure. Each text is cut to 256 bytes. A timeout has no message.
+   *
+   * @generated from field: string reason = 1;
+   */
+  reason: string;
+
+  /**
+   * @generated from field: string error_type = 2;
+   */
+  errorType: string;
+
+  /**
+   * @generated from field: string message = 3;
+   */
+  message: string;
+
+  /**
+   * Empty if the task had no worker.
+   *
+   * @generated from field: string worker_id = 4;
+   */
+  workerId: string;
+
+  /**
+   * @generated from field: google.protobuf.Duration ago = 5;
+   */
+  ago?: Duration;
+};
+
+/**
+ * Describes the message reparto.v1.RecentError.
+ * Use `create(RecentErrorSchema)` to create a new message.
+ */
+export const RecentErrorSchema: GenMessage<RecentError> = /*@__PURE__*/
+  messageDesc(file_reparto_v1_admin, 6);
+
+/**
+ * @generated from message reparto.v1.GetPoolRequest
+ */
+export type GetPoolRequest = Message<"reparto.v1.GetPoolRequest"> & {
+  /**
+   * [A-Za-z0-9._/-]{1,128}.
+   *
+   * @generated from field: string function = 1;
+   */
+  function: string;
+
+  /**
+   * How many workers to list, 1 to 1000. 0: 100. There is only one page.
+   *
+   * @generated from field: int32 page_size = 2;
+   */
+  pageSize: number;
+
+  /**
+   * Ask all balancers that share the store. A worker comes once for each balancer that it is
+   * connected to, with the figures of that balancer.
+   *
+   * @generated from field: bool cluster = 20;
+   */
+  cluster: boolean;
+};
+
+/**
+ * Describes the message reparto.v1.GetPoolRequest.
+ * Use `create(GetPoolRequestSchema)` to create a new message.
+ */
+export const GetPoolRequestSchema: GenMessage<GetPoolRequest> = /*@__PURE__*/
+  messageDesc(file_reparto_v1_admin, 7);
+
+/**
+ * @generated from message reparto.v1.GetPoolResponse
+ */
+export type GetPoolResponse = Message<"reparto.v1.GetPoolResponse"> & {
+  /**
+   * Those that stand out come first, the worst of them first; the others follow by worker_id. Each has
+   * one entry in `recent`, and no `functions`, `failing_functions`, `labels` or `running`.
+   *
+   * @generated from field: repeated reparto.v1.Worker workers = 1;
+   */
+  workers: Worker[];
+
+  /**
+   * How many workers there are, including those beyond `page_size`.
+   *
+   * @generated from field: int64 total_workers = 2;
+   */
+  totalWorkers: bigint;
+
+  /**
+   * Up to eight groups for each balancer, the latest first.
+   *
+   * @generated from field: repeated reparto.v1.CallErrors errors = 3;
+   */
+  errors: CallErrors[];
+
+  /**
+   * Absent if the balancer works alone.
+   *
+   * @generated from field: reparto.v1.Coverage coverage = 20;
+   */
+  coverage?: Coverage;
+};
+
+/**
+ * Describes the message reparto.v1.GetPoolResponse.
+ * Use `create(GetPoolResponseSchema)` to create a new message.
+ */
+export const GetPoolResponseSchema: GenMessage<GetPoolResponse> = /*@__PURE__*/
+  messageDesc(file_reparto_v1_admin, 8);
+
+/**
+ * CallErrors counts the calls of a function with one outcome, reason and type of error.
+ *
+ * @generated from message reparto.v1.CallErrors
+ */
+export type CallErrors = Message<"reparto.v1.CallErrors"> & {
+  /**
+   * CALL_OUTCOME_UNSPECIFIED for attempts after which their call was tried again.
+   *
+   * @generated from field: reparto.v1.CallOutcome outcome = 1;
+   */
+  outcome: CallOutcome;
+
+  /**
+   * The count begins again after an hour without such an error, or if others have displaced the group.
+   *
+   * @generated from field: int64 count = 2;
+   */
+  count: bigint;
+
+  /**
+   * @generated from field: google.protobuf.Duration first_ago = 3;
+   */
+  firstAgo?: Duration;
+
+  /**
+   * @generated from field: reparto.v1.RecentError last = 4;
+   */
+  last?: RecentError;
+
+  /**
+   * With `cluster`: the balancer that has taken the calls.
+   *
+   * @generated from field: string node = 20;
+   */
+  node: string;
+};
+
+/**
+ * Describes the message reparto.v1.CallErrors.
+ * Use `create(CallErrorsSchema)` to create a new message.
+ */
+export const CallErrorsSchema: GenMessage<CallErrors> = /*@__PURE__*/
+  messageDesc(file_reparto_v1_admin, 9);
+
+/**
+ * CallRates says how many calls have had each CallOutcome in a second.
+ *
+ * @generated from message reparto.v1.CallRates
+ */
+export type CallRates = Message<"reparto.v1.CallRates"> & {
+  /**
+   * @generated from field: double succeeded = 1;
+   */
+  succeeded: number;
+
+  /**
+   * @generated from field: double rejected = 2;
+   */
+  rejected: number;
+
+  /**
+   * @generated from field: double failed = 3;
+   */
+  failed: number;
+
+  /**
+   * @generated from field: double timed_out = 4;
+   */
+  timedOut: number;
+
+  /**
+   * @generated from field: double not_started = 5;
+   */
+  notStarted: number;
+
+  /**
+   * @generated from field: double refused = 6;
+   */
+  refused: number;
+
+  /**
+   * @generated from field: double caller_left = 7;
+   */
+  callerLeft: number;
+
+  /**
+   * @generated from field: double cancelled = 8;
+   */
+  cancelled: number;
+};
+
+/**
+ * Describes the message reparto.v1.CallRates.
+ * Use `create(CallRatesSchema)` to create a new message.
+ */
+export const CallRatesSchema: GenMessage<CallRates> = /*@__PURE__*/
+  messageDesc(file_reparto_v1_admin, 10);
+
+/**
+ * @generated from message reparto.v1.ListPoolProblemsRequest
+ */
+export type ListPoolProblemsRequest = Message<"reparto.v1.ListPoolProblemsRequest"> & {
+  /**
+   * Ask all balancers that share the store.
+   *
+   * @generated from field: bool cluster = 20;
+   */
+  cluster: boolean;
+};
+
+/**
+ * Describes the message reparto.v1.ListPoolProblemsRequest.
+ * Use `create(ListPoolProblemsRequestSchema)` to create a new message.
+ */
+export const ListPoolProblemsRequestSchema: GenMessage<ListPoolProblemsRequest> = /*@__PURE__*/
+  messageDesc(file_reparto_v1_admin, 11);
+
+/**
+ * @generated from message reparto.v1.ListPoolProblemsResponse
+ */
+export type ListPoolProblemsResponse = Message<"reparto.v1.ListPoolProblemsResponse"> & {
+  /**
+   * By kind, then by function. At most 100 of a kind for each balancer.
+   *
+   * @generated from field: repeated reparto.v1.PoolProblem problems = 1;
+   */
+  problems: PoolProblem[];
+
+  /**
+   * There are more than these.
+   *
+   * @generated from field: bool truncated = 2;
+   */
+  truncated: boolean;
+
+  /**
+   * Absent if the balancer works alone.
+   *
+   * @generated from field: reparto.v1.Coverage coverage = 20;
+   */
+  coverage?: Coverage;
+};
+
+/**
+ * Describes the message reparto.v1.ListPoolProblemsResponse.
+ * Use `create(ListPoolProblemsResponseSchema)` to create a new message.
+ */
+export const ListPoolProblemsResponseSchema: GenMessage<ListPoolProblemsResponse> = /*@__PURE__*/
+  messageDesc(file_reparto_v1_admin, 12);
+
+/**
+ * PoolProblem is a state of a function's pool that costs calls. It is listed until it is over.
+ *
+ * @generated from message reparto.v1.PoolProblem
+ */
+export type PoolProblem = Message<"reparto.v1.PoolProblem"> & {
+  /**
+   * One of these; later versions may add others:
+   *   "overloaded": calls start too late for their callers.
+   *   "too_many_slots": calls wait inside their workers until their callers have left.
+   *   "max_wait": calls reach the function's `max_wait`.
+   *   "function_failing": tasks keep failing, and no worker succeeds.
+   *   "worker_failing": see Worker.failing_functions.
+   *   "timeouts": over a fifth of the calls time out, and none of the above explains that.
+   *
+   * @generated from field: string kind = 1;
+   */
+  kind: string;
+
+  /**
+   * @generated from field: string function = 2;
+   */
+  function: string;
+
+  /**
+   * For "worker_failing" that worker, and for "too_many_slots" one of them.
+   *
+   * @generated from field: string worker_id = 3;
+   */
+  workerId: string;
+
+  /**
+   * What is wrong and what to do, for people.
+   *
+   * @generated from field: string problem = 4;
+   */
+  problem: string;
+
+  /**
+   * @generated from field: string remedy = 5;
+   */
+  remedy: string;
+
+  /**
+   * The command in `remedy`, for a POSIX shell; empty if it has none. For "too_many_slots", replace
+   * N by the number of calls that all workers really run at once.
+   *
+   * @generated from field: string command = 6;
+   */
+  command: string;
+
+  /**
+   * For "overloaded": how long a late call has waited, and whether its caller hung up before its timeout.
+   *
+   * @generated from field: google.protobuf.Duration waited = 7;
+   */
+  waited?: Duration;
+
+  /**
+   * @generated from field: bool caller_hung_up = 8;
+   */
+  callerHungUp: boolean;
+
+  /**
+   * For "too_many_slots": the slots of that worker, and the time of a success at an idle worker and lately.
+   *
+   * @generated from field: int32 slots = 9;
+   */
+  slots: number;
+
+  /**
+   * @generated from field: google.protobuf.Duration took_alone = 10;
+   */
+  tookAlone?: Duration;
+
+  /**
+   * @generated from field: google.protobuf.Duration took_lately = 11;
+   */
+  tookLately?: Duration;
+
+  /**
+   * For "max_wait" the function's setting. For "overloaded" and "too_many_slots", the one that would help.
+   *
+   * @generated from field: google.protobuf.Duration max_wait = 12;
+   */
+  maxWait?: Duration;
+
+  /**
+   * The file of --functions has the function's limits, so no command can change them.
+   *
+   * @generated from field: bool limits_in_file = 13;
+   */
+  limitsInFile: boolean;
+
+  /**
+   * For "worker_failing" and "function_failing"; absent if it is no longer kept.
+   *
+   * @generated from field: reparto.v1.RecentError last_error = 14;
+   */
+  lastError?: RecentError;
+
+  /**
+   * With `cluster`: the balancer that has seen it.
+   *
+   * @generated from field: string node = 20;
+   */
+  node: string;
+};
+
+/**
+ * Describes the message reparto.v1.PoolProblem.
+ * Use `create(PoolProblemSchema)` to create a new message.
+ */
+export const PoolProblemSchema: GenMessage<PoolProblem> = /*@__PURE__*/
+  messageDesc(file_reparto_v1_admin, 13);
 
 /**
  * Running is one assignment.
@@ -406,7 +866,7 @@ export type Running = Message<"reparto.v1.Running"> & {
  * Use `create(RunningSchema)` to create a new message.
  */
 export const RunningSchema: GenMessage<Running> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_admin, 5);
+  messageDesc(file_reparto_v1_admin, 14);
 
 /**
  * @generated from message reparto.v1.ListFunctionsRequest
@@ -441,7 +901,7 @@ export type ListFunctionsRequest = Message<"reparto.v1.ListFunctionsRequest"> & 
  * Use `create(ListFunctionsRequestSchema)` to create a new message.
  */
 export const ListFunctionsRequestSchema: GenMessage<ListFunctionsRequest> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_admin, 6);
+  messageDesc(file_reparto_v1_admin, 15);
 
 /**
  * @generated from message reparto.v1.ListFunctionsResponse
@@ -478,7 +938,7 @@ export type ListFunctionsResponse = Message<"reparto.v1.ListFunctionsResponse"> 
  * Use `create(ListFunctionsResponseSchema)` to create a new message.
  */
 export const ListFunctionsResponseSchema: GenMessage<ListFunctionsResponse> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_admin, 7);
+  messageDesc(file_reparto_v1_admin, 16);
 
 /**
  * Function is a named kind of work.
@@ -632,6 +1092,13 @@ export type Function = Message<"reparto.v1.Function"> & {
    * @generated from field: int64 limited = 32;
    */
   limited: bigint;
+
+  /**
+   * Means of the last minute; absent if the function has had no call.
+   *
+   * @generated from field: reparto.v1.CallRates calls = 33;
+   */
+  calls?: CallRates;
 };
 
 /**
@@ -639,7 +1106,7 @@ export type Function = Message<"reparto.v1.Function"> & {
  * Use `create(FunctionSchema)` to create a new message.
  */
 export const FunctionSchema: GenMessage<Function> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_admin, 8);
+  messageDesc(file_reparto_v1_admin, 17);
 
 /**
  * Latency summarises a set of durations. The quantiles are at most a tenth too high.
@@ -668,7 +1135,7 @@ export type Latency = Message<"reparto.v1.Latency"> & {
  * Use `create(LatencySchema)` to create a new message.
  */
 export const LatencySchema: GenMessage<Latency> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_admin, 9);
+  messageDesc(file_reparto_v1_admin, 18);
 
 /**
  * @generated from message reparto.v1.PauseFunctionRequest
@@ -687,7 +1154,7 @@ export type PauseFunctionRequest = Message<"reparto.v1.PauseFunctionRequest"> & 
  * Use `create(PauseFunctionRequestSchema)` to create a new message.
  */
 export const PauseFunctionRequestSchema: GenMessage<PauseFunctionRequest> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_admin, 10);
+  messageDesc(file_reparto_v1_admin, 19);
 
 /**
  * @generated from message reparto.v1.PauseFunctionResponse
@@ -706,7 +1173,7 @@ export type PauseFunctionResponse = Message<"reparto.v1.PauseFunctionResponse"> 
  * Use `create(PauseFunctionResponseSchema)` to create a new message.
  */
 export const PauseFunctionResponseSchema: GenMessage<PauseFunctionResponse> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_admin, 11);
+  messageDesc(file_reparto_v1_admin, 20);
 
 /**
  * @generated from message reparto.v1.ResumeFunctionRequest
@@ -725,7 +1192,7 @@ export type ResumeFunctionRequest = Message<"reparto.v1.ResumeFunctionRequest"> 
  * Use `create(ResumeFunctionRequestSchema)` to create a new message.
  */
 export const ResumeFunctionRequestSchema: GenMessage<ResumeFunctionRequest> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_admin, 12);
+  messageDesc(file_reparto_v1_admin, 21);
 
 /**
  * @generated from message reparto.v1.ResumeFunctionResponse
@@ -742,7 +1209,7 @@ export type ResumeFunctionResponse = Message<"reparto.v1.ResumeFunctionResponse"
  * Use `create(ResumeFunctionResponseSchema)` to create a new message.
  */
 export const ResumeFunctionResponseSchema: GenMessage<ResumeFunctionResponse> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_admin, 13);
+  messageDesc(file_reparto_v1_admin, 22);
 
 /**
  * FunctionLimits limit the tasks of one function, in total and for each key. A field that is
@@ -878,7 +1345,7 @@ export type FunctionLimits = Message<"reparto.v1.FunctionLimits"> & {
  * Use `create(FunctionLimitsSchema)` to create a new message.
  */
 export const FunctionLimitsSchema: GenMessage<FunctionLimits> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_admin, 14);
+  messageDesc(file_reparto_v1_admin, 23);
 
 /**
  * KeyMaxRunning limits the running attempts of each key that matches a pattern.
@@ -906,7 +1373,7 @@ export type KeyMaxRunning = Message<"reparto.v1.KeyMaxRunning"> & {
  * Use `create(KeyMaxRunningSchema)` to create a new message.
  */
 export const KeyMaxRunningSchema: GenMessage<KeyMaxRunning> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_admin, 15);
+  messageDesc(file_reparto_v1_admin, 24);
 
 /**
  * KeyRate limits the rate of each key that matches a pattern.
@@ -934,7 +1401,7 @@ export type KeyRate = Message<"reparto.v1.KeyRate"> & {
  * Use `create(KeyRateSchema)` to create a new message.
  */
 export const KeyRateSchema: GenMessage<KeyRate> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_admin, 16);
+  messageDesc(file_reparto_v1_admin, 25);
 
 /**
  * Rate allows `count` attempts in each `per`, evenly spaced.
@@ -970,7 +1437,7 @@ export type Rate = Message<"reparto.v1.Rate"> & {
  * Use `create(RateSchema)` to create a new message.
  */
 export const RateSchema: GenMessage<Rate> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_admin, 17);
+  messageDesc(file_reparto_v1_admin, 26);
 
 /**
  * KeyWeight gives keys more turns than the other keys of their principal.
@@ -999,7 +1466,7 @@ export type KeyWeight = Message<"reparto.v1.KeyWeight"> & {
  * Use `create(KeyWeightSchema)` to create a new message.
  */
 export const KeyWeightSchema: GenMessage<KeyWeight> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_admin, 18);
+  messageDesc(file_reparto_v1_admin, 27);
 
 /**
  * @generated from message reparto.v1.SetFunctionLimitsRequest
@@ -1025,7 +1492,7 @@ export type SetFunctionLimitsRequest = Message<"reparto.v1.SetFunctionLimitsRequ
  * Use `create(SetFunctionLimitsRequestSchema)` to create a new message.
  */
 export const SetFunctionLimitsRequestSchema: GenMessage<SetFunctionLimitsRequest> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_admin, 19);
+  messageDesc(file_reparto_v1_admin, 28);
 
 /**
  * @generated from message reparto.v1.SetFunctionLimitsResponse
@@ -1038,7 +1505,7 @@ export type SetFunctionLimitsResponse = Message<"reparto.v1.SetFunctionLimitsRes
  * Use `create(SetFunctionLimitsResponseSchema)` to create a new message.
  */
 export const SetFunctionLimitsResponseSchema: GenMessage<SetFunctionLimitsResponse> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_admin, 20);
+  messageDesc(file_reparto_v1_admin, 29);
 
 /**
  * @generated from message reparto.v1.GetFunctionLimitsRequest
@@ -1057,7 +1524,7 @@ export type GetFunctionLimitsRequest = Message<"reparto.v1.GetFunctionLimitsRequ
  * Use `create(GetFunctionLimitsRequestSchema)` to create a new message.
  */
 export const GetFunctionLimitsRequestSchema: GenMessage<GetFunctionLimitsRequest> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_admin, 21);
+  messageDesc(file_reparto_v1_admin, 30);
 
 /**
  * @generated from message reparto.v1.GetFunctionLimitsResponse
@@ -1083,7 +1550,7 @@ export type GetFunctionLimitsResponse = Message<"reparto.v1.GetFunctionLimitsRes
  * Use `create(GetFunctionLimitsResponseSchema)` to create a new message.
  */
 export const GetFunctionLimitsResponseSchema: GenMessage<GetFunctionLimitsResponse> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_admin, 22);
+  messageDesc(file_reparto_v1_admin, 31);
 
 /**
  * @generated from message reparto.v1.ListKeysRequest
@@ -1124,7 +1591,7 @@ export type ListKeysRequest = Message<"reparto.v1.ListKeysRequest"> & {
  * Use `create(ListKeysRequestSchema)` to create a new message.
  */
 export const ListKeysRequestSchema: GenMessage<ListKeysRequest> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_admin, 23);
+  messageDesc(file_reparto_v1_admin, 32);
 
 /**
  * @generated from message reparto.v1.ListKeysResponse
@@ -1155,7 +1622,7 @@ export type ListKeysResponse = Message<"reparto.v1.ListKeysResponse"> & {
  * Use `create(ListKeysResponseSchema)` to create a new message.
  */
 export const ListKeysResponseSchema: GenMessage<ListKeysResponse> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_admin, 24);
+  messageDesc(file_reparto_v1_admin, 33);
 
 /**
  * Key is a key that is in use: it has queued or running tasks, or its rate has not yet earned
@@ -1229,7 +1696,7 @@ export type Key = Message<"reparto.v1.Key"> & {
  * Use `create(KeySchema)` to create a new message.
  */
 export const KeySchema: GenMessage<Key> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_admin, 25);
+  messageDesc(file_reparto_v1_admin, 34);
 
 /**
  * @generated from message reparto.v1.DrainWorkerRequest
@@ -1248,7 +1715,7 @@ export type DrainWorkerRequest = Message<"reparto.v1.DrainWorkerRequest"> & {
  * Use `create(DrainWorkerRequestSchema)` to create a new message.
  */
 export const DrainWorkerRequestSchema: GenMessage<DrainWorkerRequest> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_admin, 26);
+  messageDesc(file_reparto_v1_admin, 35);
 
 /**
  * @generated from message reparto.v1.DrainWorkerResponse
@@ -1275,7 +1742,7 @@ export type DrainWorkerResponse = Message<"reparto.v1.DrainWorkerResponse"> & {
  * Use `create(DrainWorkerResponseSchema)` to create a new message.
  */
 export const DrainWorkerResponseSchema: GenMessage<DrainWorkerResponse> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_admin, 27);
+  messageDesc(file_reparto_v1_admin, 36);
 
 /**
  * @generated from message reparto.v1.CreateCheckpointRequest
@@ -1288,7 +1755,7 @@ export type CreateCheckpointRequest = Message<"reparto.v1.CreateCheckpointReques
  * Use `create(CreateCheckpointRequestSchema)` to create a new message.
  */
 export const CreateCheckpointRequestSchema: GenMessage<CreateCheckpointRequest> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_admin, 28);
+  messageDesc(file_reparto_v1_admin, 37);
 
 /**
  * @generated from message reparto.v1.CreateCheckpointResponse
@@ -1307,7 +1774,7 @@ export type CreateCheckpointResponse = Message<"reparto.v1.CreateCheckpointRespo
  * Use `create(CreateCheckpointResponseSchema)` to create a new message.
  */
 export const CreateCheckpointResponseSchema: GenMessage<CreateCheckpointResponse> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_admin, 29);
+  messageDesc(file_reparto_v1_admin, 38);
 
 /**
  * @generated from message reparto.v1.ListTextPeersRequest
@@ -1340,7 +1807,7 @@ export type ListTextPeersRequest = Message<"reparto.v1.ListTextPeersRequest"> & 
  * Use `create(ListTextPeersRequestSchema)` to create a new message.
  */
 export const ListTextPeersRequestSchema: GenMessage<ListTextPeersRequest> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_admin, 30);
+  messageDesc(file_reparto_v1_admin, 39);
 
 /**
  * @generated from message reparto.v1.ListTextPeersResponse
@@ -1371,7 +1838,7 @@ export type ListTextPeersResponse = Message<"reparto.v1.ListTextPeersResponse"> 
  * Use `create(ListTextPeersResponseSchema)` to create a new message.
  */
 export const ListTextPeersResponseSchema: GenMessage<ListTextPeersResponse> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_admin, 31);
+  messageDesc(file_reparto_v1_admin, 40);
 
 /**
  * TextPeer is an address that speaks the text protocol to one port of an adapter. All
@@ -1440,7 +1907,7 @@ export type TextPeer = Message<"reparto.v1.TextPeer"> & {
  * Use `create(TextPeerSchema)` to create a new message.
  */
 export const TextPeerSchema: GenMessage<TextPeer> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_admin, 32);
+  messageDesc(file_reparto_v1_admin, 41);
 
 /**
  * @generated from message reparto.v1.ReportTextPeersRequest
@@ -1475,7 +1942,7 @@ export type ReportTextPeersRequest = Message<"reparto.v1.ReportTextPeersRequest"
  * Use `create(ReportTextPeersRequestSchema)` to create a new message.
  */
 export const ReportTextPeersRequestSchema: GenMessage<ReportTextPeersRequest> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_admin, 33);
+  messageDesc(file_reparto_v1_admin, 42);
 
 /**
  * @generated from message reparto.v1.ReportTextPeersResponse
@@ -1488,7 +1955,7 @@ export type ReportTextPeersResponse = Message<"reparto.v1.ReportTextPeersRespons
  * Use `create(ReportTextPeersResponseSchema)` to create a new message.
  */
 export const ReportTextPeersResponseSchema: GenMessage<ReportTextPeersResponse> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_admin, 34);
+  messageDesc(file_reparto_v1_admin, 43);
 
 /**
  * @generated from message reparto.v1.GetServerInfoRequest
@@ -1509,7 +1976,7 @@ export type GetServerInfoRequest = Message<"reparto.v1.GetServerInfoRequest"> & 
  * Use `create(GetServerInfoRequestSchema)` to create a new message.
  */
 export const GetServerInfoRequestSchema: GenMessage<GetServerInfoRequest> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_admin, 35);
+  messageDesc(file_reparto_v1_admin, 44);
 
 /**
  * @generated from message reparto.v1.GetServerInfoResponse
@@ -1718,7 +2185,7 @@ export type GetServerInfoResponse = Message<"reparto.v1.GetServerInfoResponse"> 
  * Use `create(GetServerInfoResponseSchema)` to create a new message.
  */
 export const GetServerInfoResponseSchema: GenMessage<GetServerInfoResponse> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_admin, 36);
+  messageDesc(file_reparto_v1_admin, 45);
 
 /**
  * AuthWarning is a danger in an auth file that is valid.
@@ -1751,7 +2218,7 @@ export type AuthWarning = Message<"reparto.v1.AuthWarning"> & {
  * Use `create(AuthWarningSchema)` to create a new message.
  */
 export const AuthWarningSchema: GenMessage<AuthWarning> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_admin, 37);
+  messageDesc(file_reparto_v1_admin, 46);
 
 /**
  * Stall is a reason why a balancer can't make progress.
@@ -1805,7 +2272,7 @@ export type Stall = Message<"reparto.v1.Stall"> & {
  * Use `create(StallSchema)` to create a new message.
  */
 export const StallSchema: GenMessage<Stall> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_admin, 38);
+  messageDesc(file_reparto_v1_admin, 47);
 
 /**
  * ServerLimits are the limits in force.
@@ -1889,7 +2356,7 @@ export type ServerLimits = Message<"reparto.v1.ServerLimits"> & {
  * Use `create(ServerLimitsSchema)` to create a new message.
  */
 export const ServerLimitsSchema: GenMessage<ServerLimits> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_admin, 39);
+  messageDesc(file_reparto_v1_admin, 48);
 
 /**
  * @generated from message reparto.v1.GetSettingsRequest
@@ -1902,7 +2369,7 @@ export type GetSettingsRequest = Message<"reparto.v1.GetSettingsRequest"> & {
  * Use `create(GetSettingsRequestSchema)` to create a new message.
  */
 export const GetSettingsRequestSchema: GenMessage<GetSettingsRequest> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_admin, 40);
+  messageDesc(file_reparto_v1_admin, 49);
 
 /**
  * @generated from message reparto.v1.GetSettingsResponse
@@ -1928,7 +2395,7 @@ export type GetSettingsResponse = Message<"reparto.v1.GetSettingsResponse"> & {
  * Use `create(GetSettingsResponseSchema)` to create a new message.
  */
 export const GetSettingsResponseSchema: GenMessage<GetSettingsResponse> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_admin, 41);
+  messageDesc(file_reparto_v1_admin, 50);
 
 /**
  * Setting is a flag of the balancer.
@@ -1963,7 +2430,7 @@ export type Setting = Message<"reparto.v1.Setting"> & {
  * Use `create(SettingSchema)` to create a new message.
  */
 export const SettingSchema: GenMessage<Setting> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_admin, 42);
+  messageDesc(file_reparto_v1_admin, 51);
 
 /**
  * Principal is an identity with its rights, from the balancer's auth file.
@@ -2043,7 +2510,7 @@ export type Principal = Message<"reparto.v1.Principal"> & {
  * Use `create(PrincipalSchema)` to create a new message.
  */
 export const PrincipalSchema: GenMessage<Principal> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_admin, 43);
+  messageDesc(file_reparto_v1_admin, 52);
 
 /**
  * @generated from message reparto.v1.ListNodesRequest
@@ -2056,7 +2523,7 @@ export type ListNodesRequest = Message<"reparto.v1.ListNodesRequest"> & {
  * Use `create(ListNodesRequestSchema)` to create a new message.
  */
 export const ListNodesRequestSchema: GenMessage<ListNodesRequest> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_admin, 44);
+  messageDesc(file_reparto_v1_admin, 53);
 
 /**
  * @generated from message reparto.v1.ListNodesResponse
@@ -2081,7 +2548,7 @@ export type ListNodesResponse = Message<"reparto.v1.ListNodesResponse"> & {
  * Use `create(ListNodesResponseSchema)` to create a new message.
  */
 export const ListNodesResponseSchema: GenMessage<ListNodesResponse> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_admin, 45);
+  messageDesc(file_reparto_v1_admin, 54);
 
 /**
  * Node is one of the balancers that share a store or exchange tasks.
@@ -2158,7 +2625,7 @@ export type Node = Message<"reparto.v1.Node"> & {
  * Use `create(NodeSchema)` to create a new message.
  */
 export const NodeSchema: GenMessage<Node> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_admin, 46);
+  messageDesc(file_reparto_v1_admin, 55);
 
 /**
  * NodeLink describes the exchange of tasks with another balancer. The counts begin when
@@ -2234,7 +2701,7 @@ export type NodeLink = Message<"reparto.v1.NodeLink"> & {
  * Use `create(NodeLinkSchema)` to create a new message.
  */
 export const NodeLinkSchema: GenMessage<NodeLink> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_admin, 47);
+  messageDesc(file_reparto_v1_admin, 56);
 
 /**
  * Journal is a set of durable tasks that one balancer holds at a time.
@@ -2260,7 +2727,127 @@ export type Journal = Message<"reparto.v1.Journal"> & {
  * Use `create(JournalSchema)` to create a new message.
  */
 export const JournalSchema: GenMessage<Journal> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_admin, 48);
+  messageDesc(file_reparto_v1_admin, 57);
+
+/**
+ * Concern is why a worker stands out from its pool. If several apply, the highest number counts.
+ *
+ * @generated from enum reparto.v1.Concern
+ */
+export enum Concern {
+  /**
+   * It does not stand out.
+   *
+   * @generated from enum value: CONCERN_UNSPECIFIED = 0;
+   */
+  UNSPECIFIED = 0,
+
+  /**
+   * Its tasks take at least 2.5 times as long as those of the median worker.
+   *
+   * @generated from enum value: CONCERN_SLOW = 1;
+   */
+  SLOW = 1,
+
+  /**
+   * It has at least three errors, and a far larger share of them than the median worker.
+   *
+   * @generated from enum value: CONCERN_ERRORS = 2;
+   */
+  ERRORS = 2,
+
+  /**
+   * A handler of the function holds a slot a second after its attempt has ended.
+   *
+   * @generated from enum value: CONCERN_STUCK = 3;
+   */
+  STUCK = 3,
+
+  /**
+   * See Worker.failing_functions.
+   *
+   * @generated from enum value: CONCERN_FAILING = 4;
+   */
+  FAILING = 4,
+}
+
+/**
+ * Describes the enum reparto.v1.Concern.
+ */
+export const ConcernSchema: GenEnum<Concern> = /*@__PURE__*/
+  enumDesc(file_reparto_v1_admin, 0);
+
+/**
+ * CallOutcome is how a call, which is a submitted task, has ended for its caller.
+ *
+ * @generated from enum reparto.v1.CallOutcome
+ */
+export enum CallOutcome {
+  /**
+   * @generated from enum value: CALL_OUTCOME_UNSPECIFIED = 0;
+   */
+  UNSPECIFIED = 0,
+
+  /**
+   * @generated from enum value: CALL_OUTCOME_SUCCEEDED = 1;
+   */
+  SUCCEEDED = 1,
+
+  /**
+   * Its handler has failed it on purpose, for example with a reason of its own.
+   *
+   * @generated from enum value: CALL_OUTCOME_REJECTED = 2;
+   */
+  REJECTED = 2,
+
+  /**
+   * It has ended with an error, or with the loss of its worker.
+   *
+   * @generated from enum value: CALL_OUTCOME_FAILED = 3;
+   */
+  FAILED = 3,
+
+  /**
+   * Its timeout has passed, or that of its last attempt.
+   *
+   * @generated from enum value: CALL_OUTCOME_TIMED_OUT = 4;
+   */
+  TIMED_OUT = 4,
+
+  /**
+   * It has waited for its function's `max_wait`.
+   *
+   * @generated from enum value: CALL_OUTCOME_NOT_STARTED = 5;
+   */
+  NOT_STARTED = 5,
+
+  /**
+   * A limit of its function, a full queue or the lack of a worker has refused it.
+   *
+   * @generated from enum value: CALL_OUTCOME_REFUSED = 6;
+   */
+  REFUSED = 6,
+
+  /**
+   * Its caller has left before its timeout.
+   *
+   * @generated from enum value: CALL_OUTCOME_CALLER_LEFT = 7;
+   */
+  CALLER_LEFT = 7,
+
+  /**
+   * The balancer has ended it for another reason, such as a newer call of its key.
+   *
+   * @generated from enum value: CALL_OUTCOME_CANCELLED = 8;
+   */
+  CANCELLED = 8,
+}
+
+/**
+ * Describes the enum reparto.v1.CallOutcome.
+ */
+export const CallOutcomeSchema: GenEnum<CallOutcome> = /*@__PURE__*/
+  enumDesc(file_reparto_v1_admin, 1);
 
 /**
  * Balance is how a function chooses among the free workers of one balancer. No task waits for a
@@ -2303,7 +2890,7 @@ export enum Balance {
  * Describes the enum reparto.v1.Balance.
  */
 export const BalanceSchema: GenEnum<Balance> = /*@__PURE__*/
-  enumDesc(file_reparto_v1_admin, 0);
+  enumDesc(file_reparto_v1_admin, 2);
 
 /**
  * Scope is where the limits of a function hold.
@@ -2338,7 +2925,7 @@ export enum Scope {
  * Describes the enum reparto.v1.Scope.
  */
 export const ScopeSchema: GenEnum<Scope> = /*@__PURE__*/
-  enumDesc(file_reparto_v1_admin, 1);
+  enumDesc(file_reparto_v1_admin, 3);
 
 /**
  * KeyOrder is the order in which the tasks of one key run.
@@ -2374,7 +2961,7 @@ export enum KeyOrder {
  * Describes the enum reparto.v1.KeyOrder.
  */
 export const KeyOrderSchema: GenEnum<KeyOrder> = /*@__PURE__*/
-  enumDesc(file_reparto_v1_admin, 2);
+  enumDesc(file_reparto_v1_admin, 4);
 
 /**
  * OnLimit is what happens to a new task that can't run at once.
@@ -2428,7 +3015,7 @@ export enum OnLimit {
  * Describes the enum reparto.v1.OnLimit.
  */
 export const OnLimitSchema: GenEnum<OnLimit> = /*@__PURE__*/
-  enumDesc(file_reparto_v1_admin, 3);
+  enumDesc(file_reparto_v1_admin, 5);
 
 /**
  * Admit selects the new tasks that the balancer accepts.
@@ -2456,7 +3043,7 @@ export enum Admit {
  * Describes the enum reparto.v1.Admit.
  */
 export const AdmitSchema: GenEnum<Admit> = /*@__PURE__*/
-  enumDesc(file_reparto_v1_admin, 4);
+  enumDesc(file_reparto_v1_admin, 6);
 
 /**
  * TextPeerKind is the role of a program that speaks the text protocol.
@@ -2484,7 +3071,7 @@ export enum TextPeerKind {
  * Describes the enum reparto.v1.TextPeerKind.
  */
 export const TextPeerKindSchema: GenEnum<TextPeerKind> = /*@__PURE__*/
-  enumDesc(file_reparto_v1_admin, 5);
+  enumDesc(file_reparto_v1_admin, 7);
 
 /**
  * AdminService is for operators: it shows the state of the balancer, and changes it.
@@ -2515,6 +3102,27 @@ export const AdminService: GenService<{
     methodKind: "unary";
     input: typeof ListFunctionsRequestSchema;
     output: typeof ListFunctionsResponseSchema;
+  },
+  /**
+   * GetPool compares the workers of one function, and lists the recent errors of its calls. Both
+   * lists are empty for a function that the balancer does not know.
+   *
+   * @generated from rpc reparto.v1.AdminService.GetPool
+   */
+  getPool: {
+    methodKind: "unary";
+    input: typeof GetPoolRequestSchema;
+    output: typeof GetPoolResponseSchema;
+  },
+  /**
+   * ListPoolProblems lists what is wrong with the pools of all functions at this moment.
+   *
+   * @generated from rpc reparto.v1.AdminService.ListPoolProblems
+   */
+  listPoolProblems: {
+    methodKind: "unary";
+    input: typeof ListPoolProblemsRequestSchema;
+    output: typeof ListPoolProblemsResponseSchema;
   },
   /**
    * GetServerInfo returns the balancer's version, load and limits.

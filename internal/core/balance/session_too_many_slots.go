@@ -11,24 +11,24 @@ import (
 // of that: if it used fewer slots after timeouts, a few calls that hang would throttle a healthy pool.
 
 const (
-	crowdSize      = 4   // an attempt is in a crowd if it begins beside so many others
-	crowdingWindow = 100 // so many calls are judged together
+	busyWorker  = 4   // an attempt may queue inside its worker if it begins beside so many others
+	slotsWindow = 100 // so many calls are judged together
 )
 
-// crowding compares the run times of a function at idle and at busy workers.
-type crowding struct {
+// slotsCheck compares the run times of a function at idle and at busy workers.
+type slotsCheck struct {
 	alone     gate.ServiceTime // of the successes that began at an idle worker
 	latest    [8]time.Duration // of the latest successes, by their number
 	successes uint
 
 	calls int // those that have ended in the present window
-	lost  int // those of them that took far longer in a crowd, and timed out
+	lost  int // those of them that took far longer at a busy worker, and timed out
 
 	patience time.Duration // how long the latest of these took, from its arrival
 }
 
 // learn counts an attempt, and reports whether it completes a window that shows too many slots.
-func (c *crowding) learn(end *attemptEnd) bool {
+func (c *slotsCheck) learn(end *attemptEnd) bool {
 	if end.verdict == succeeded {
 		c.latest[c.successes%uint(len(c.latest))] = end.ran
 		c.successes++
@@ -40,29 +40,29 @@ func (c *crowding) learn(end *attemptEnd) bool {
 		return false
 	}
 	c.calls++
-	if end.timedOutInCrowd() && end.ran > 3*c.alone.Mean {
+	if end.timedOutInWorkersQueue() && end.ran > 3*c.alone.Mean {
 		c.lost++
 		c.patience = end.session.joined.Add(end.ended()).Sub(end.entry.accepted)
 	}
-	if c.calls < crowdingWindow {
+	if c.calls < slotsWindow {
 		return false
 	}
-	mostWereLost := c.lost > crowdingWindow/2
+	mostWereLost := c.lost > slotsWindow/2
 	c.calls, c.lost = 0, 0
 	return mostWereLost && c.slowsDown()
 }
 
-// timedOutInCrowd reports whether the attempt seems to have spent its time in a queue inside its worker.
-func (end *attemptEnd) timedOutInCrowd() bool {
+// timedOutInWorkersQueue reports whether the attempt seems to have spent its time in a queue inside its worker.
+func (end *attemptEnd) timedOutInWorkersQueue() bool {
 	timedOut := end.outlivedCaller() || end.verdict == tooSlow
-	return timedOut && end.entry.beside >= crowdSize && end.entry.fn.crowding.slowsDown()
+	return timedOut && end.entry.beside >= busyWorker && end.entry.fn.slotsCheck.slowsDown()
 }
 
 // slowsDown reports whether the latest successes took over twice as long as those at an idle worker.
-func (c *crowding) slowsDown() bool { return c.alone.Mean > 0 && c.latestMean() > 2*c.alone.Mean }
+func (c *slotsCheck) slowsDown() bool { return c.alone.Mean > 0 && c.latestMean() > 2*c.alone.Mean }
 
 // latestMean returns the mean time of the latest successes. There must be one.
-func (c *crowding) latestMean() time.Duration {
+func (c *slotsCheck) latestMean() time.Duration {
 	var sum time.Duration
 	for _, ran := range c.latest {
 		sum += ran

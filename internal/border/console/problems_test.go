@@ -166,7 +166,7 @@ func TestProblems_QueuesWorkersAndSchedules_AreNamedIfInTrouble(t *testing.T) {
 		"hung: hung handlers hold 3 of 4 slots (slow).", "!well",
 		"failing: the last 5 runs failed.", "stopped: the last run failed; paused by failures.", "blocked: blocked (the queue is full).",
 		"skipping: 7 runs skipped (an earlier run had not ended).", "!recovered", "!by-hand")
-	shows(t, load(t, c, "function?name=slow"), "are behind", "hung handlers", "!is at a limit", "!failing", "Median run time", "p99")
+	shows(t, load(t, c, "function?name=slow"), "are behind", "hung handlers", "!is at a limit", "!failing", "Median run time", "Median wait", "99th percentile")
 }
 
 // neighbours are balancers with fixed replies.

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"reparto/internal/core/balance/clock"
+	"reparto/internal/core/balance/measure"
 	"reparto/internal/core/task"
 )
 
@@ -198,6 +199,20 @@ func (b *model) updateFreeSessions(functions []string) {
 	}
 }
 
+// withoutKindsOfFailure counts each accepted call that has not succeeded as failed, as the model does.
+func withoutKindsOfFailure(t measure.Totals) measure.Totals {
+	calls := t.Calls
+	t.Calls = [measure.CallOutcomes]int64{}
+	for outcome, n := range calls {
+		if o := measure.CallOutcome(outcome); o == measure.CallSucceeded || o == measure.CallRefused {
+			t.Calls[o] = n
+		} else {
+			t.Calls[measure.CallFailed] += n
+		}
+	}
+	return t
+}
+
 // checkTotals verifies that the listings and counts of State match the model.
 func (b *model) checkTotals(s *State) {
 	want := Counts{
@@ -217,7 +232,7 @@ func (b *model) checkTotals(s *State) {
 		if !b.inUse(f.Name) {
 			b.fail("function %s still exists, without sessions and tasks", f.Name)
 		}
-		if f.Queued != len(b.waiting[f.Name]) || f.Totals != *b.totalsOf(f.Name) {
+		if f.Queued != len(b.waiting[f.Name]) || withoutKindsOfFailure(f.Totals) != *b.totalsOf(f.Name) {
 			b.fail("function %s has %d queued and %+v, want %d and %+v", f.Name, f.Queued, f.Totals, len(b.waiting[f.Name]), *b.totalsOf(f.Name))
 		}
 	}

@@ -395,7 +395,8 @@ func (x *schedule) windDown() {
 		x.setSettings(function, task.FunctionLimits{})
 	}
 	s := x.s
-	if n := len(s.tasks.byID) + len(s.functions) + s.tasks.timers.Len() + len(s.sessions.byWorker) + s.tasks.kept.len + s.tasks.kept.bytes + s.Memory().total(); n > 0 || s.Counts() != (Counts{}) {
+	memory := s.Memory().total() - s.Pools.callErrors.Bytes() // these outlast their functions
+	if n := len(s.tasks.byID) + len(s.functions) + s.tasks.timers.Len() + len(s.sessions.byWorker) + s.tasks.kept.len + s.tasks.kept.bytes + memory; n > 0 || s.Counts() != (Counts{}) {
 		x.model.fail("tables are left: %+v, %d ids, %d functions, %d timers, %d kept", s.Counts(), len(s.tasks.byID), len(s.functions), s.tasks.timers.Len(), s.tasks.kept.len)
 	}
 	if used := len(s.assignments.all) - len(s.assignments.unused); used != 0 {

@@ -138,6 +138,10 @@ func (b *model) totalsOf(function string) *measure.Totals {
 // submit compares the result of State.Submit with the expected one.
 func (b *model) submit(t *task.Task, ref Ref, err error) {
 	want := b.refusal(t)
+	_, isFull := errors.AsType[*QueueFullError](err)
+	if (isFull || errors.Is(err, ErrNoWorker)) && b.inUse(t.Function) {
+		b.totalsOf(t.Function).CountCall(measure.CallRefused, task.None)
+	}
 	if full := (*QueueFullError)(nil); errors.As(err, &full) {
 		err = fmt.Errorf("%d %.13s", full.Max, full.Limit)
 	}
@@ -301,6 +305,11 @@ func (b *model) end(j *job, o task.Outcome, reason string) {
 		delete(b.ids, j.t.ID)
 	}
 	b.totalsOf(j.t.Function).CountOutcome(o.State, j.t.Parent())
+	if o.State == task.Succeeded {
+		b.totalsOf(j.t.Function).CountCall(measure.CallSucceeded, o.State)
+	} else {
+		b.totalsOf(j.t.Function).CountCall(measure.CallFailed, o.State) // see withoutKindsOfFailure
+	}
 	if !b.inUse(j.t.Function) { // dropped, even if a session offers it again in the same fact
 		b.dropFunction(j.t.Function)
 	}

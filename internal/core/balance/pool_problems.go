@@ -47,6 +47,10 @@ type Problem struct {
 // have arrived meanwhile then show whether it goes on.
 const shortestEpisode, longestEpisode = 15 * time.Second, 5 * time.Minute
 
+// overloadWave is how many times longer an overload outlasts it. A slight overload costs calls in waves, between which
+// the queue grows again. A short queue ends it sooner; see isOverloaded.
+const overloadWave = 5
+
 // episode is the time during which some trouble counts as present.
 type episode struct {
 	until int64 // in clock.Nanos
@@ -55,8 +59,10 @@ type episode struct {
 func (ep episode) isOn(now time.Time) bool { return clock.Nanos(now) < ep.until }
 
 // prolong begins or prolongs the episode, because the trouble has cost the call e.
-func (ep *episode) prolong(now time.Time, e *entry) {
-	lasts := min(max(now.Sub(e.accepted), shortestEpisode), longestEpisode)
+func (ep *episode) prolong(now time.Time, e *entry) { ep.last(now, now.Sub(e.accepted)) }
+
+func (ep *episode) last(now time.Time, lasts time.Duration) {
+	lasts = min(max(lasts, shortestEpisode), longestEpisode)
 	ep.until = max(ep.until, clock.Nanos(now.Add(lasts)))
 }
 
@@ -71,13 +77,18 @@ type poolTroubles struct {
 	timeoutScore wasteScore // of all its calls
 }
 
+// prolongOverload begins or prolongs an overload that has cost the call e.
+func (t *poolTroubles) prolongOverload(now time.Time, e *entry) {
+	t.overloaded.last(now, clock.Times(now.Sub(e.accepted), overloadWave))
+}
+
 // attemptEnded prolongs the episodes that an attempt of a call confirms.
 func (t *poolTroubles) attemptEnded(now time.Time, end *attemptEnd) {
 	if end.verdict == succeeded {
 		return
 	}
 	if t.overloaded.isOn(now) && end.startedTooLate(now) {
-		t.overloaded.prolong(now, end.entry)
+		t.prolongOverload(now, end.entry)
 	}
 	if t.tooManySlots.isOn(now) && end.timedOutInWorkersQueue() {
 		t.tooManySlots.prolong(now, end.entry)
@@ -104,7 +115,7 @@ func (t *poolTroubles) callLostInQueue(now time.Time, e *entry) {
 	waitedLong := now.Sub(e.accepted) > t.overload.Waited/2
 	isReordered := e.key != nil && now.Before(e.key.owner.overload.until)
 	if waitedLong && (t.overloaded.isOn(now) || isReordered) {
-		t.overloaded.prolong(now, e)
+		t.prolongOverload(now, e)
 	}
 }
 
@@ -132,15 +143,13 @@ func (p *Pools) problemsOf(now time.Time, f *function) (all []Problem) {
 	add := func(kind ProblemKind, w Warning) {
 		all = append(all, Problem{Kind: kind, Function: f.name, Warning: w})
 	}
-	// A paused function, or one without workers, has a long queue for another reason.
-	isServed := !f.paused && f.ring.Active() > 0
-	if t.overloaded.isOn(now) && isServed && f.queue.longestWait(now) > t.overload.Waited/4 {
+	if f.isOverloaded(now) {
 		add(ProblemOverloaded, t.overload)
 	}
 	if t.tooManySlots.isOn(now) && f.running > busyWorker {
 		add(ProblemTooManySlots, t.slots)
 	}
-	if t.maxWait.isOn(now) && f.queue.limits != nil && f.queue.limits.MaxWait > 0 {
+	if t.maxWait.isOn(now) && f.maxWait() > 0 {
 		add(ProblemMaxWait, reachedMaxWaitOf(f))
 	}
 	all = append(all, p.failingOf(now, f)...)
@@ -148,6 +157,22 @@ func (p *Pools) problemsOf(now time.Time, f *function) (all []Problem) {
 		add(ProblemTimeouts, nil)
 	}
 	return all
+}
+
+// isOverloaded reports whether an overload has cost calls lately, and nothing shows that it is over.
+func (f *function) isOverloaded(now time.Time) bool {
+	t := &f.pool.troubles
+	isServed := !f.paused && f.ring.Active() > 0 // otherwise its queue is long for another reason
+	isCured := f.maxWait() > 0 && f.maxWait() <= t.overload.MaxWait
+	return t.overloaded.isOn(now) && isServed && !isCured && f.queue.longestWait(now) > t.overload.Waited/4
+}
+
+// maxWait returns the function's task.FunctionLimits.MaxWait; 0 if it has none.
+func (f *function) maxWait() time.Duration {
+	if f.queue.limits == nil {
+		return 0
+	}
+	return f.queue.limits.MaxWait
 }
 
 // failingOf returns a problem for each failing worker of f that is not draining. If there is none, the function is

@@ -206,6 +206,22 @@ func TestAdapter_PortInUse_HasExitCode(t *testing.T) {
 	}
 }
 
+func TestAdapter_PortInUse_NamesItsFlag(t *testing.T) {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer l.Close()
+	for _, flag := range []string{"--legacy-clients", "--legacy-workers"} {
+		var out bytes.Buffer
+		args := []string{"--legacy-clients=127.0.0.1:0", "--legacy-workers=127.0.0.1:0", flag, l.Addr().String()}
+		code := run(t.Context(), args, strings.NewReader(""), &out, &out)
+		if code != cli.NoConnection || !strings.HasSuffix(out.String(), ": give "+flag+" another address\n") {
+			t.Errorf("%s: exit code %d, %q", flag, code, &out)
+		}
+	}
+}
+
 func TestHelp_NamesImportantFlags(t *testing.T) {
 	var stdout, stderr bytes.Buffer
 	if code := run(t.Context(), []string{"--help"}, strings.NewReader(""), &stdout, &stderr); code != cli.OK {

@@ -2,9 +2,11 @@ package main
 
 import (
 	"cmp"
+	"fmt"
 	"math"
 	"os"
 	"runtime"
+	"strings"
 
 	"github.com/spf13/pflag"
 
@@ -72,23 +74,46 @@ func (o *settings) watchHeap(l heap.Limits, collectorLimit int) {
 	o.Heap = &account.Heap{Live: heap.Live, Collect: runtime.GC, Allowance: max(beside, least+o.Disk.Memory)}
 }
 
-// limitMemory sets the garbage collector's limit, and logs all limits that depend on the
-// memory.
+// limitMemory sets the garbage collector's limit.
 func (o *settings) limitMemory() {
+	bytes, _ := o.available()
+	l := heap.Derive(bytes)
+	o.collectorLimit = heap.LimitHeap(l.Heap)
+	o.watchHeap(l, o.collectorLimit)
+}
+
+// logMemory logs all limits that depend on the memory. Sizes are numbers of bytes, unless withUnits is set.
+func (o *settings) logMemory(withUnits bool) {
+	size := func(bytes int) any {
+		if withUnits {
+			return sizeWithUnit(bytes)
+		}
+		return bytes
+	}
 	bytes, source := o.available()
 	b := &o.Dispatch.Balance
 	durable := b.MaxDurableTasks
 	if b.BoundedByDisk {
 		durable = 0
 	}
-	l := heap.Derive(bytes)
-	collectorLimit := heap.LimitHeap(l.Heap)
-	o.watchHeap(l, collectorLimit)
-	o.Log.Info("limits derived from the memory", "memory", bytes, "source", source,
-		"gomemlimit", collectorLimit, "account", b.MaxMemory,
-		"intake-limit", o.RPC.IntakeLimit, "stream-window", o.RPC.Window,
-		"max-bytes", b.MaxBytes, "max-function-queued-bytes", b.MaxFunctionQueuedBytes,
-		"max-enqueue-bytes", o.API.MaxEnqueueBytes, "max-resident", b.MaxResident, "max-kept-bytes", b.MaxKeptBytes,
+	o.Log.Info("limits derived from the memory", "memory", size(bytes), "source", source,
+		"gomemlimit", size(o.collectorLimit), "account", size(b.MaxMemory),
+		"intake-limit", size(o.RPC.IntakeLimit), "stream-window", size(o.RPC.Window),
+		"max-bytes", size(b.MaxBytes), "max-function-queued-bytes", size(b.MaxFunctionQueuedBytes),
+		"max-enqueue-bytes", size(o.API.MaxEnqueueBytes),
+		"max-resident", size(b.MaxResident), "max-kept-bytes", size(b.MaxKeptBytes),
 		"max-durable-tasks", durable, "max-warm-tasks", b.MaxWarmTasks, "max-streams", o.RPC.MaxStreams,
-		"max-outbox", o.RPC.MaxOutbox, "max-output-bytes", o.Dispatch.Output.MaxMemory, "store-memory", o.Disk.Memory, "store-reads", o.Dispatch.MaxReads)
+		"max-outbox", size(o.RPC.MaxOutbox), "max-output-bytes", size(o.Dispatch.Output.MaxMemory),
+		"store-memory", size(o.Disk.Memory), "store-reads", o.Dispatch.MaxReads)
+}
+
+// sizeWithUnit rounds a number of bytes to one decimal, as in 1.5GiB. The text has no space, so the log needs no quotes.
+func sizeWithUnit(bytes int) string {
+	units := []string{"B", "KiB", "MiB", "GiB", "TiB", "PiB", "EiB"}
+	size := float64(bytes)
+	for size >= 1024 {
+		size /= 1024
+		units = units[1:]
+	}
+	return strings.TrimSuffix(fmt.Sprintf("%.1f", size), ".0") + units[0]
 }

@@ -71,11 +71,12 @@ func TestLimits_OutOfRange_AreRefused(t *testing.T) {
 }
 
 func TestStart_LogsLimits(t *testing.T) {
-	ctx, cancel := context.WithCancel(context.Background())
-	cancel() // so that the balancer stops once it has started
-	var out, errs bytes.Buffer
+	ctx, stop := context.WithCancel(t.Context())
+	defer stop()
+	var out bytes.Buffer
+	errs := stopAfter{line: "limits derived", stop: stop}
 	t.Setenv("GOMEMLIMIT", "off") // the limit must not affect other tests in this process
-	code := run(ctx, []string{"--memory", "268435456", "--max-bytes", "5000000", "--grpc", "127.0.0.1:0", "--legacy-clients", "", "--legacy-workers", "", "--store", "memory:"}, strings.NewReader(""), &out, &errs)
+	code := run(ctx, []string{"--memory", "268435456", "--max-bytes", "5000000", "--grpc", "127.0.0.1:0", "--http", "", "--legacy-clients", "", "--legacy-workers", "", "--store", "memory:"}, strings.NewReader(""), &out, &errs)
 	if want := regexp.MustCompile(`memory=268435456 source=flag gomemlimit=\d+ .*max-bytes=5000000 .*max-resident=16777216 `); code != cli.OK || !want.MatchString(errs.String()) {
 		t.Errorf("exit code %d, and it logged %s", code, errs.String())
 	}

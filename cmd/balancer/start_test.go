@@ -79,7 +79,7 @@ func TestBalancer_Start_LogsVersionStoreAuthAndAddresses(t *testing.T) {
 		{
 			"all ports",
 			[]string{"--http", "127.0.0.1:0", "--legacy-clients", "127.0.0.1:0", "--legacy-workers", "127.0.0.1:0"},
-			`version=\S+ store=memory: auth=none tls=false grpc=127\.0\.0\.1:\d+ http=127\.0\.0\.1:\d+ text-clients=127\.0\.0\.1:\d+ text-workers=127\.0\.0\.1:\d+\n`,
+			`version=\S+ store=memory: auth=none tls=false grpc=127\.0\.0\.1:\d+ http=127\.0\.0\.1:\d+ text-clients=127\.0\.0\.1:\d+ text-workers=127\.0\.0\.1:\d+ console=http://127\.0\.0\.1:\d+/console/\n`,
 		},
 		{
 			"default HTTP port in use",

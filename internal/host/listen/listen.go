@@ -69,6 +69,15 @@ func Open(address string) (net.Listener, error) {
 	if err := Check(address); err != nil {
 		return nil, err
 	}
+	l, err := bind(address)
+	if err != nil {
+		return nil, &openError{address: address, err: err}
+	}
+	return l, nil
+}
+
+// bind is Open for an address that has been checked.
+func bind(address string) (net.Listener, error) {
 	path, ok := socketPath(address)
 	if !ok {
 		return net.Listen("tcp", address)

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"runtime"
 	"slices"
+	"strings"
 )
 
 // packagePatterns has the globs that match the files written by `-local pip` and by `-local npm`.
@@ -34,13 +35,8 @@ func (r *release) buildLocal(ctx context.Context, manager string) error {
 	if err := r.packSDKs(ctx, work, packages.out, []string{manager}); err != nil {
 		return err
 	}
-	here := target{goos: runtime.GOOS, goarch: runtime.GOARCH, dir: filepath.Join(work, "programs")}
-	commands := slices.DeleteFunc(slices.Clone(programs), func(command string) bool {
-		return !slices.Contains(packaged, installedName(command))
-	})
-	// Omit -trimpath, which a real release uses. Go can then reuse the packages that it has compiled and cached for the
-	// demo and the tests.
-	if err := r.compileCommands(ctx, here, commands); err != nil {
+	here, err := r.compileLocal(ctx, filepath.Join(work, "programs"))
+	if err != nil {
 		return err
 	}
 	if manager == "pip" {
@@ -52,6 +48,25 @@ func (r *release) buildLocal(ctx context.Context, manager string) error {
 		return err
 	}
 	return os.CopyFS(r.out, os.DirFS(packages.out))
+}
+
+// compileLocal builds the packaged programs for this machine into dir. Unlike a release, it keeps the user's settings
+// for Go, among them cgo and -trimpath. Go compiles hundreds of packages again if one of those changes, so only then
+// does it reuse what `go run` has compiled for the demo and for this tool.
+func (r *release) compileLocal(ctx context.Context, dir string) (target, error) {
+	const format = `{{context.CgoEnabled}} {{join context.BuildTags " "}}`
+	printed, err := output(ctx, nil, "go", "list", "-f", format, "unsafe")
+	if err != nil {
+		return target{}, err
+	}
+	cgo, tags, _ := strings.Cut(printed, " ")
+	here := target{goos: runtime.GOOS, goarch: runtime.GOARCH, dir: dir, cgo: cgo == "true"}
+	commands := slices.DeleteFunc(slices.Clone(programs), func(command string) bool {
+		return !slices.Contains(packaged, installedName(command))
+	})
+	// Without this tag, cgo makes Pebble compile a zstd in C, which the store never uses. -tags replaces the user's tags.
+	allTags := strings.Join(append(strings.Fields(tags), "pebblegozstd"), ",")
+	return here, r.compileCommands(ctx, here, commands, buildSettings{flags: []string{"-tags", allTags}})
 }
 
 // checkLocal validates the flag -local. It refuses an output directory that already has packages for this package

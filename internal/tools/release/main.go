@@ -177,18 +177,26 @@ func (r *release) identify(ctx context.Context) error {
 
 // compile builds all programs for a platform into a directory, under their installed names.
 func (r *release) compile(ctx context.Context, goos, goarch, dir string) error {
-	return r.compileCommands(ctx, target{goos: goos, goarch: goarch, dir: dir}, programs, "-trimpath")
+	reproducible := []string{"CGO_ENABLED=0", "GOFLAGS=", "GOAMD64=", "GOARM64="}
+	return r.compileCommands(ctx, target{goos: goos, goarch: goarch, dir: dir}, programs,
+		buildSettings{env: reproducible, flags: []string{"-trimpath"}})
+}
+
+// buildSettings are added to the user's settings for go build.
+type buildSettings struct {
+	env   []string
+	flags []string
 }
 
 // compileCommands builds some commands of cmd/ into the target's directory, under their installed names.
-func (r *release) compileCommands(ctx context.Context, t target, commands []string, buildFlags ...string) error {
+func (r *release) compileCommands(ctx context.Context, t target, commands []string, with buildSettings) error {
 	flags := "-s -w -buildid= -X reparto/internal/cli.version=" + r.version + " -X reparto/internal/cli.commit=" + r.commit
 	args := []string{"build", "-buildvcs=false", "-ldflags", flags, "-o", t.dir + string(filepath.Separator)}
-	args = append(args, buildFlags...)
+	args = append(args, with.flags...)
 	for _, p := range commands {
 		args = append(args, "./cmd/"+p)
 	}
-	_, err := output(ctx, []string{"GOOS=" + t.goos, "GOARCH=" + t.goarch, "CGO_ENABLED=0", "GOFLAGS=", "GOAMD64=", "GOARM64="}, "go", args...)
+	_, err := output(ctx, append([]string{"GOOS=" + t.goos, "GOARCH=" + t.goarch}, with.env...), "go", args...)
 	if err != nil {
 		return err
 	}

@@ -12,14 +12,16 @@ import (
 )
 
 // packaged lists the programs that are in the wheels and the npm packages.
-var packaged = []string{"reparto", "reparto-balancer", "reparto-outbox"}
+var packaged = []string{"reparto", "reparto-balancer", "reparto-outbox", "reparto-worker"}
 
-const packageSummary = "The programs of the Reparto task balancer: reparto, reparto-balancer and reparto-outbox"
+const packageSummary = "The programs of the Reparto task balancer: " +
+	"reparto, reparto-balancer, reparto-outbox and reparto-worker"
 
 // target is a platform whose programs are compiled.
 type target struct {
 	goos, goarch string
 	dir          string // has the programs, under their installed names
+	cgo          bool   // the programs may need the C library of the machine that has built them
 }
 
 // addPrograms adds the packaged programs to a directory of an archive.

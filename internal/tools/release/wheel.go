@@ -18,12 +18,22 @@ var wheelTags = map[string][]string{
 	"windows/arm64": {"win_arm64"},
 }
 
+// cgoWheelTags replaces wheelTags for programs that were built with cgo. These tags promise no particular C library.
+var cgoWheelTags = map[string][]string{
+	"linux/amd64": {"linux_x86_64"},
+	"linux/arm64": {"linux_aarch64"},
+}
+
 // writeWheel writes the wheel reparto-bin for a target. The programs are the wheel's scripts, so pip copies them
 // beside the interpreter, and they run without a launcher.
 func (p packager) writeWheel(t target) error {
 	version := p.packageVersion(".dev")
 	name := "reparto_bin-" + version
-	tags := wheelTags[t.goos+"/"+t.goarch]
+	platform := t.goos + "/" + t.goarch
+	tags := wheelTags[platform]
+	if t.cgo && t.goos == "linux" {
+		tags = cgoWheelTags[platform]
+	}
 
 	a := archive{date: p.date}
 	if err := t.addPrograms(&a, name+".data/scripts"); err != nil {

@@ -49,7 +49,7 @@ END
   echo 'exec: [user-b=id -u]' >deploy/worker-b.yaml
   create_machine
   # The last command is a reload. If that ends the new program, it may fail, but the balancer must come back.
-  machine "$(recipe start/installing.md 'enable --now reparto-balancer' | sed '$s/#.*/|| true/')"
+  machine "$(recipe operate/systemd.md 'enable --now reparto-balancer' | sed '$s/#.*/|| true/')"
   machine 'cp deploy/worker-?.yaml /etc/reparto; systemctl --quiet enable --now reparto-worker@{a,b}'
 }
 

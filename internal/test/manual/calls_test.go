@@ -17,7 +17,9 @@ import (
 )
 
 var callGuides = []guide{
-	{"docs/guides/calls.md", []string{"runModel []float64", "scoreAll []float64", "toSpanish string", "show"}, checkCalls},
+	{"docs/guides/calls.md", []string{"runModel []float64"}, checkCalls},
+	{"docs/guides/streaming.md", []string{"toSpanish string", "show"}, checkStreaming},
+	{"docs/guides/batches.md", []string{"scoreAll []float64"}, checkBatches},
 }
 
 func checkCalls(e *example) {
@@ -30,18 +32,33 @@ func checkCalls(e *example) {
 	_, err := e.try("vectorOf", "hello")
 	e.contains(err, errDown.Error())
 	e.equal(len(e.calls("runModel", 3)), 3) // the error is not retried
-	e.contains(e.enter("workers"), "FAILED")
 
-	checkOverload(e)
-	checkBatches(e)
-	checkBalancing(e)
+	e.continueOn("docs/guides/overload.md", checkOverload)
+	e.continueOn("docs/guides/choosing-a-worker.md", checkBalancing)
+	e.contains(e.enter("--default-attempt-timeout"), "least-busy") // internal/bench/peers runs the whole block
+}
 
+// continueOn checks a page that has only commands, for the worker of the current page. All of them must run.
+func (e *example) continueOn(page string, check func(*example)) {
+	first := e.source.page
+	e.source.page = page
+	defer func() { e.source.page = first }()
+	check(e)
+	for _, command := range e.commands() {
+		if !e.ran[command] {
+			e.Errorf("the check of %s does not run %q", page, command)
+		}
+	}
+}
+
+func checkStreaming(e *example) {
+	e.work()
 	e.returns("toSpanish", "Hola.")
 	e.contains(e.enter("--stream"), "Hola.Hola.")
 	e.equal(e.call("showTranslation", []string{"Hello.", "Hi."}), "2")
 	e.equal(e.calls("show", 2), "[Hola. Hola.]")
 	e.returns("toSpanish", errDown)
-	_, err = e.try("showTranslation", []string{"Hello."})
+	_, err := e.try("showTranslation", []string{"Hello."})
 	e.contains(err, errDown.Error())
 }
 
@@ -67,6 +84,7 @@ func (e *example) awaitLoad(function string, running, queued int64) {
 
 // checkOverload fills the limit, and lets the callers leave. Later checks need the slots that this must free.
 func checkOverload(e *example) {
+	e.contains(e.enter("workers"), "FAILED")
 	e.enter("--on-limit")
 	e.hold("runModel")
 	ctx, leave := context.WithCancel(e.ctx)
@@ -84,11 +102,11 @@ func checkOverload(e *example) {
 	e.equal(e.call("vectorOf", "refused"), "null")
 	leave()
 	e.contains(callers.Wait(), "cancel")
+	e.contains(e.enter("--max-wait"), "6s")
 }
 
-// checkBalancing enters the commands for max-wait and the policies. The tests of the server check their effects.
+// checkBalancing enters the commands for the policies. The tests of the server check their effects.
 func checkBalancing(e *example) {
-	e.contains(e.enter("--max-wait"), "6s")
 	e.contains(e.enter("--balance least-busy"), "least-busy")
 	e.contains(e.enter("--balance by-key"), "by-key")
 	e.on("runModel", func(context.Context, string) (any, error) { return []float64{2.5}, nil })
@@ -96,6 +114,7 @@ func checkBalancing(e *example) {
 }
 
 func checkBatches(e *example) {
+	e.work()
 	e.returns("scoreAll", errDown)
 	_, err := e.submitDocument(e.ctx, "score", 1)
 	e.contains(err, errDown.Error())

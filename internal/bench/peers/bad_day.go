@@ -3,9 +3,8 @@ package main
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
-
-	"reparto/client/admin"
 )
 
 // The load of a bad day. The scale changes only dayLength, since HAProxy and the balancer have times of their own.
@@ -23,7 +22,8 @@ type fault int
 const (
 	noFault fault = iota
 	failsAtOnce
-	hangs
+	hangs   // its handler never returns
+	freezes // its process stops, and its connections stay open
 	isSlow
 )
 
@@ -44,10 +44,16 @@ var days = []day{
 	{name: "1.2 times the capacity", load: 1.2},
 	{name: "one worker fails at once", load: 0.6, fault: failsAtOnce},
 	{name: "one hangs", load: 0.6, fault: hangs},
+	{name: "one freezes", load: 0.6, fault: freezes},
 	{name: "one is four times slower", load: 0.6, fault: isSlow},
 }
 
-var hangUpDay = day{name: "twice the capacity; callers only hang up", load: 2, onlyHangsUp: true}
+var daysWithRightSlots = slices.Concat(days, []day{
+	{name: "twice the capacity; callers only hang up", load: 2, onlyHangsUp: true},
+})
+
+// What a row says about the slots of its workers.
+const rightSlots, defaultSlots, spareSlotsName = "right", "default", "spare"
 
 // poolStarter starts a balancer with its workers, and returns the URL for calls. It reads Slots, Fault and Caches.
 type poolStarter func(context.Context, *stage, config) (url string, err error)
@@ -58,21 +64,22 @@ type poolSystem struct {
 	start poolStarter
 }
 
-// The titles of the columns that the rows for caches have too.
+// The titles of the columns that the rows for caches or the headline use too.
 const (
-	plainReparto, chosenReparto = "Reparto", "Reparto, settings"
-	plainHAProxy, tunedHAProxy  = "HAProxy, `leastconn`", "HAProxy, tuned"
+	plainReparto       = "Reparto"
+	recommendedReparto = "Reparto, recommended"
+	retryingReparto    = "Reparto, recommended and retries"
+	plainHAProxy       = "HAProxy, `leastconn`"
+	tunedHAProxy       = "HAProxy, tuned"
 )
 
 var (
 	possibleCalls = column{"possible", count}
 	poolSystems   = []poolSystem{
-		{plainReparto, repartoPool(admin.FunctionLimits{})},
-		{"Reparto, `refuse`", repartoPool(admin.FunctionLimits{MaxRunning: admittedCalls, OnLimit: admin.Refuse})},
-		{chosenReparto, repartoPool(admin.FunctionLimits{Balance: admin.LeastBusy, MaxWait: queueTimeout})},
-		{"Reparto, settings and retries", withRetries(repartoPool(admin.FunctionLimits{
-			Balance: admin.LeastBusy, MaxWait: queueTimeout, DefaultAttemptTimeout: attemptTimeout,
-		}))},
+		{plainReparto, repartoPool(defaultSettings)},
+		{"Reparto, `refuse`", repartoPool(withLimits(defaultSettings, "--max-running", admittedCalls, "--on-limit", "refuse"))},
+		{recommendedReparto, repartoPool(recommendedSettings)},
+		{retryingReparto, withRetries(repartoPool(recommendedSettings))},
 		{plainHAProxy, haproxyPool("")},
 		{tunedHAProxy, haproxyPool(haproxyTuning)},
 	}
@@ -81,24 +88,28 @@ var (
 // badDayTable has the share of calls that succeed under overload and beside a broken worker, or that find their cache.
 func badDayTable(z scale) table {
 	length := z.time(dayLength)
-	t := table{name: "bad-day", head: "slots | trouble", columns: []column{possibleCalls}, waits: length + callerWait}
+	t := table{
+		name: "bad-day", head: "slots | trouble", columns: []column{possibleCalls},
+		headline: badDayHeadline, waits: length + callerWait,
+	}
 	for _, system := range poolSystems {
 		t.columns = append(t.columns, column{system.title, percent})
 	}
-	for _, d := range days {
-		t.rows = append(t.rows, d.row("right", 1, length, poolSystems))
+	for _, d := range daysWithRightSlots {
+		t.rows = append(t.rows, d.row(rightSlots, 1, length, poolSystems))
 	}
-	t.rows = append(t.rows, hangUpDay.row("right", 1, length, poolSystems))
 	for _, d := range days {
-		t.rows = append(t.rows, d.row("default", 0, length, poolSystems))
+		t.rows = append(t.rows, d.row(defaultSlots, 0, length, poolSystems))
 	}
 	t.rows = append(t.rows, cacheRows(length)...)
 	return t
 }
 
+func (d day) rowName(slotsName string) string { return slotsName + " | " + d.name }
+
 // row has a trial for each system. The number of the round seeds the arrivals, so all systems get the same ones.
 func (d day) row(slotsName string, slots int, length time.Duration, systems []poolSystem) row {
-	r := row{name: slotsName + " | " + d.name}
+	r := row{name: d.rowName(slotsName)}
 	for _, system := range systems {
 		var round uint64
 		r.trials = append(r.trials, func(ctx context.Context, s *stage) (cells, error) {

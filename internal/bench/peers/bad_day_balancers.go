@@ -4,18 +4,13 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
-	"time"
-
-	"reparto/client"
-	"reparto/client/admin"
+	"strings"
 )
 
 // admittedCalls is what a healthy pool finishes in 8 s, about half of callerWait.
-const admittedCalls = 16
-
-// These are the times of haproxyTuning.
-const queueTimeout, attemptTimeout = 6 * time.Second, 10 * time.Second
+const admittedCalls = "16"
 
 // withRetries returns a poolStarter whose workers ask for a retry after an error.
 func withRetries(start poolStarter) poolStarter {
@@ -25,29 +20,38 @@ func withRetries(start poolStarter) poolStarter {
 	}
 }
 
-// repartoPool returns a poolStarter of a balancer whose function has these limits.
-func repartoPool(limits admin.FunctionLimits) poolStarter {
+// repartoPool returns a poolStarter of a balancer with these settings.
+func repartoPool(source settingsSource) poolStarter {
 	return func(ctx context.Context, s *stage, c config) (string, error) {
-		rpc, web, err := s.webBalancer(ctx)
+		settings, err := source()
+		if err != nil {
+			return "", err
+		}
+		rpc, web, err := s.configuredBalancer(ctx, settings)
 		if err != nil {
 			return "", err
 		}
 		c.Role, c.Address = "sdk-pool", rpc
 		_, err = s.startPool(c)
-		if err == nil {
-			err = setLimits(ctx, rpc, limits)
-		}
-		return "http://" + web + "/v1/functions/" + function, err
+		return "http://" + web + "/v1/functions/" + poolFunction, err
 	}
 }
 
-func setLimits(ctx context.Context, address string, limits admin.FunctionLimits) error {
-	c, err := client.Dial(address)
+// configuredBalancer is webBalancer with an operator's flags and commands.
+func (s *stage) configuredBalancer(ctx context.Context, settings poolSettings) (rpc, web string, err error) {
+	rpc, web, err = s.webBalancer(ctx, settings.balancerFlags...)
 	if err != nil {
-		return err
+		return "", "", fmt.Errorf("start reparto-balancer %s: %w", strings.Join(settings.balancerFlags, " "), err)
 	}
-	defer c.Close()
-	return admin.New(c).SetFunctionLimits(ctx, function, limits)
+	for _, args := range settings.commands {
+		cmd := exec.CommandContext(ctx, cached("client"), args...)
+		cmd.Env = append(os.Environ(), "REPARTO_BALANCER="+rpc)
+		out, err := cmd.CombinedOutput()
+		if err != nil {
+			return "", "", fmt.Errorf("reparto %s: %w\n%s", strings.Join(args, " "), err, out)
+		}
+	}
+	return rpc, web, nil
 }
 
 const haproxyProgram = "/usr/sbin/haproxy"
@@ -102,11 +106,22 @@ func haproxyPool(tuning string) poolStarter {
 	}
 }
 
-// startPool starts the process with the workers, and waits for them. It returns their addresses, if they listen.
+// startPool starts a process with the workers, and waits for them. A worker that freezes gets a process of its own.
+// It returns their addresses, if they listen.
 func (s *stage) startPool(c config) (addresses [poolSize]string, err error) {
-	p, err := s.play(self, c)
-	for i := 0; err == nil && i < poolSize; i++ {
-		err = p.expect("ready", &addresses[i])
+	processes := [][2]int{{0, poolSize}}
+	if c.Fault == freezes {
+		processes = [][2]int{{0, poolSize - 1}, {poolSize - 1, poolSize}}
 	}
-	return addresses, err
+	for _, devices := range processes {
+		c.FirstDevice, c.EndDevice = devices[0], devices[1]
+		p, err := s.play(self, c)
+		for i := c.FirstDevice; err == nil && i < c.EndDevice; i++ {
+			err = p.expect("ready", &addresses[i])
+		}
+		if err != nil {
+			return addresses, err
+		}
+	}
+	return addresses, nil
 }

@@ -5,10 +5,9 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strconv"
 	"sync"
 	"time"
-
-	"reparto/client/admin"
 )
 
 // In the rows for caches, a worker runs a batch of calls at once, as a model server does. It remembers its latest keys.
@@ -27,22 +26,25 @@ const haproxyHashing = `  balance hdr(` + keyHeader + `)
   hash-balance-factor 150
 `
 
+var (
+	calmCacheDay    = day{name: "cache hits", load: 0.6, caches: true}
+	backlogCacheDay = day{name: "cache hits, with a backlog", load: 1.2, caches: true}
+)
+
 func cacheRows(length time.Duration) []row {
 	systems := func(maxRunning int) []poolSystem {
-		byKey := admin.FunctionLimits{Balance: admin.ByKey, MaxWait: queueTimeout, MaxRunning: maxRunning}
+		byKey := withLimits(recommendedSettings, "--balance", "by-key", "--max-running", strconv.Itoa(maxRunning))
 		return []poolSystem{
-			{plainReparto, repartoPool(admin.FunctionLimits{})},
-			{chosenReparto, repartoPool(byKey)},
+			{plainReparto, repartoPool(defaultSettings)},
+			{recommendedReparto, repartoPool(byKey)},
 			{plainHAProxy, haproxyPool("")},
 			{tunedHAProxy, haproxyPool(haproxyTuning + haproxyHashing)},
 		}
 	}
-	calm := day{name: "cache hits", load: 0.6, caches: true}
-	backlog := day{name: "cache hits, with a backlog", load: 1.2, caches: true}
 	return []row{
-		calm.row("spare", spareSlots, length, systems(0)),
-		backlog.row("right", batchSize, length, systems(0)),
-		backlog.row("spare", spareSlots, length, systems(poolSize*batchSize)),
+		calmCacheDay.row(spareSlotsName, spareSlots, length, systems(0)),
+		backlogCacheDay.row(rightSlots, batchSize, length, systems(0)),
+		backlogCacheDay.row(spareSlotsName, spareSlots, length, systems(poolSize*batchSize)),
 	}
 }
 

@@ -7,7 +7,9 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"os"
 	"sync"
+	"syscall"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -54,6 +56,8 @@ func (d device) run(key string) ([]byte, error) {
 		done = time.After(slowdown * callTime)
 	case failsAtOnce:
 		return nil, errors.New("the device is lost")
+	case freezes:
+		_ = syscall.Kill(os.Getpid(), syscall.SIGSTOP) // a process may always signal itself
 	case hangs:
 	}
 	select {
@@ -74,7 +78,7 @@ func (d device) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	_, _ = w.Write(result) // the caller may have gone
 }
 
-// runSDKPool runs a worker of Reparto for each device, and says "ready" for each.
+// runSDKPool runs a worker of Reparto for each device of this process, and says "ready" for each.
 func runSDKPool(ctx context.Context, c config, reply say) error {
 	workers, ctx := errgroup.WithContext(ctx)
 	var replying sync.Mutex
@@ -83,14 +87,14 @@ func runSDKPool(ctx context.Context, c config, reply say) error {
 		defer replying.Unlock()
 		reply("ready", nil)
 	}
-	for i, d := range newDevices(ctx, c) {
+	for i, d := range newDevices(ctx, c)[c.FirstDevice:c.EndDevice] {
 		workers.Go(func() error {
 			conn, err := dial(c.Address)
 			if err != nil {
 				return err
 			}
 			defer conn.Close()
-			handlers := worker.Handlers{function: func(_ context.Context, t worker.Task) ([]byte, error) {
+			handlers := worker.Handlers{poolFunction: func(_ context.Context, t worker.Task) ([]byte, error) {
 				result, err := d.run(t.Key)
 				if err != nil && c.Retries {
 					err = worker.Retry(err, 0)
@@ -98,18 +102,19 @@ func runSDKPool(ctx context.Context, c config, reply say) error {
 				return result, err
 			}}
 			return worker.Run(ctx, conn, handlers, worker.Options{
-				ID: fmt.Sprint("w", i), Slots: c.Slots, OnRegistered: registered, Log: slog.New(slog.DiscardHandler),
+				ID: fmt.Sprint("w", c.FirstDevice+i), Slots: c.Slots,
+				OnRegistered: registered, Log: slog.New(slog.DiscardHandler),
 			})
 		})
 	}
 	return workers.Wait()
 }
 
-// runHTTPPool runs an HTTP server for each device, and says "ready" with the address of each.
+// runHTTPPool runs an HTTP server for each device of this process, and says "ready" with the address of each.
 func runHTTPPool(ctx context.Context, c config, reply say) error {
 	var servers sync.WaitGroup
 	defer servers.Wait()
-	for _, d := range newDevices(ctx, c) {
+	for _, d := range newDevices(ctx, c)[c.FirstDevice:c.EndDevice] {
 		l, err := net.Listen("tcp", "127.0.0.1:0")
 		if err != nil {
 			return err

@@ -33,7 +33,7 @@ func callsTable(z scale) table {
 		{column{"16 of 1 MiB", count}, 16, 1 << 20, 3},
 	}
 	t := table{name: "calls", head: "system", headline: func(r results) string {
-		return fmt.Sprintf("A call takes %s, and %s with `Request` of NATS. With 1,024 in flight, Reparto answers %s calls a second, and NATS %s.",
+		return fmt.Sprintf("A small call in Go takes %s, and %s with `Request` of NATS. With 1,024 in flight, Reparto answers %s calls a second, and NATS %s.",
 			r.cell(submit, one), r.cell(request, one), r.cell(submit, many), r.cell(request, many))
 	}}
 	for _, l := range loads {

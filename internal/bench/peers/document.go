@@ -1,7 +1,6 @@
 package main
 
 import (
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -40,25 +39,38 @@ func (t table) markdown(r results) string {
 	return strings.Join(append(lines, "", note), "\n")
 }
 
-// publish writes the table, the setup unless it is empty, and the headline into the repository at root.
+// publish writes the table, its setup and its headline into the repository at root. The setup may be empty.
 func (t table) publish(root, setup string, r results) error {
-	page := filepath.Join(root, "docs", "benchmarks.md")
-	err := rewrite(page, t.name, t.markdown(r))
-	if setup != "" {
-		err = errors.Join(err, rewrite(page, "setup", setup))
-	}
+	var machines string
+	err := rewrite(filepath.Join(root, "docs", "benchmarks.md"), func(page string) (string, error) {
+		page, err := replaced(page, t.name, t.markdown(r)+"\n")
+		if err != nil {
+			return "", err
+		}
+		machines, err = describeMachines(page)
+		if err != nil {
+			return "", err
+		}
+		return withSetup(page, t.name, setup)
+	})
 	if err != nil || t.headline == nil {
 		return err
 	}
-	return rewrite(filepath.Join(root, "README.md"), t.name, t.headline(r))
+	return rewrite(filepath.Join(root, "README.md"), func(page string) (string, error) {
+		page, err := replaced(page, t.name, t.headline(r)+"\n")
+		if err != nil {
+			return "", err
+		}
+		return replaced(page, "machine", machines+"\n")
+	})
 }
 
-func rewrite(file, name, text string) error {
+func rewrite(file string, change func(page string) (string, error)) error {
 	old, err := os.ReadFile(file)
 	if err != nil {
 		return err
 	}
-	page, err := replaced(string(old), name, text+"\n")
+	page, err := change(string(old))
 	if err != nil {
 		return fmt.Errorf("%s: %w", file, err)
 	}
@@ -67,14 +79,23 @@ func rewrite(file, name, text string) error {
 
 // replaced returns the page with text between the markers that have this name.
 func replaced(page, name, text string) (string, error) {
+	before, _, after, err := cutBlock(page, name)
+	if err != nil {
+		return "", err
+	}
+	return before + "\n" + text + after, nil
+}
+
+// cutBlock splits a page at the inner ends of the markers that have this name.
+func cutBlock(page, name string) (before, block, after string, err error) {
 	opening := "<!-- bench-peers:" + name + " -->"
 	before, rest, ok := strings.Cut(page, opening)
 	if !ok {
-		return "", fmt.Errorf("no %s", opening)
+		return "", "", "", fmt.Errorf("no %s", opening)
 	}
-	_, after, ok := strings.Cut(rest, closing)
+	block, after, ok = strings.Cut(rest, closing)
 	if !ok {
-		return "", fmt.Errorf("no %s after %s", closing, opening)
+		return "", "", "", fmt.Errorf("no %s after %s", closing, opening)
 	}
-	return before + opening + "\n" + text + closing + after, nil
+	return before + opening, block, closing + after, nil
 }

@@ -50,6 +50,10 @@ func buildWorker() []string {
 	return []string{"go", "build", "-C", top(), "-o", cached("worker"), "./cmd/worker"}
 }
 
+func buildClient() []string {
+	return []string{"go", "build", "-C", top(), "-o", cached("client"), "./cmd/client"}
+}
+
 // ownBuilds returns the commands that build all that the tables need. It returns nil if one of them needs a system
 // that prepare installs.
 func ownBuilds(tables []table) (builds [][]string) {
@@ -58,7 +62,7 @@ func ownBuilds(tables []table) (builds [][]string) {
 		case "inside":
 			builds = append(builds, buildApplications())
 		case "bad-day":
-			builds = append(builds, buildBalancer())
+			builds = append(builds, buildBalancer(), buildClient())
 		case "streams", "requests":
 			builds = append(builds, buildBalancer(), buildWorker())
 		default:
@@ -75,7 +79,7 @@ func buildApplications() []string {
 // prepare builds the programs and the SDK, and installs the drivers and what they lack into the cache.
 func prepare(ctx context.Context, withDebian bool) error {
 	commands := [][]string{
-		buildApplications(), buildBalancer(), buildWorker(),
+		buildApplications(), buildBalancer(), buildWorker(), buildClient(),
 		{"go", "build", "-o", cached("nats-server"), natsModule},
 		{"cp", "-R", filepath.Join(here(), "drivers"), cached()},
 		{"npm", "install", "--prefix", cached("drivers"), "--no-audit", "--no-fund"},

@@ -101,8 +101,8 @@ func jobsTable(z scale) table {
 	t := table{
 		name: "jobs", head: "language | system | syncs", columns: []column{toDone, enqueued},
 		headline: func(r results) string {
-			return fmt.Sprintf("Reparto finishes %s jobs a second, each synced to disk; JetStream finishes %s without syncing. "+
-				"On PostgreSQL, with bulk calls and equal slots, Reparto finishes %s and River %s; with a backlog, %s and %s.",
+			return fmt.Sprintf("Reparto finishes %s small jobs a second in Go, each synced to disk; JetStream finishes %s without syncing. "+
+				"On PostgreSQL, with bulk enqueues and equal slots, Reparto finishes %s and River %s; with a backlog, %s and %s.",
 				r.cell(onFile, toDone), r.cell(jetStream, toDone), r.cell(ourBulk, toDone), r.cell(riverBulk, toDone),
 				r.cell(ourBacklog, toDone), r.cell(riverBacklog, toDone))
 		},

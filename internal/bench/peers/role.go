@@ -30,6 +30,8 @@ type config struct {
 	Retries bool  // the workers of a pool ask for a retry after an error
 	Caches  bool  // the workers of a pool run several calls at once, and have caches
 
+	FirstDevice, EndDevice int // the workers of a pool that this process runs; EndDevice is past the last
+
 	// ReportAfter has the number of jobs in each load. If it is set, a worker reports when its handlers start.
 	ReportAfter []int
 	starts      *startLog // makes those reports; nil without ReportAfter

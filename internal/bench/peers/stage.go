@@ -100,15 +100,15 @@ func (s *stage) balancer(ctx context.Context) error {
 }
 
 // webBalancer starts a balancer without a disk, and returns the addresses of its gRPC port and its HTTP port.
-func (s *stage) webBalancer(ctx context.Context) (rpc, web string, err error) {
+func (s *stage) webBalancer(ctx context.Context, flags ...string) (rpc, web string, err error) {
 	if rpc, _, err = s.newAddress(); err != nil {
 		return "", "", err
 	}
 	if web, _, err = s.newAddress(); err != nil {
 		return "", "", err
 	}
-	return rpc, web, s.serve(ctx, nil, balancerProgram(),
-		"--store", "memory:", "--grpc", rpc, "--http", web, "--legacy-clients=", "--legacy-workers=")
+	placement := []string{"--store", "memory:", "--grpc", rpc, "--http", web, "--legacy-clients=", "--legacy-workers="}
+	return rpc, web, s.serve(ctx, nil, balancerProgram(), append(placement, flags...)...)
 }
 
 // cluster returns a starter of balancers that share a PostgreSQL.

@@ -24,14 +24,26 @@ type front struct {
 // frontStarter starts a front with its source.
 type frontStarter func(context.Context, *stage) (front, error)
 
+// The names of the fronts.
+const (
+	noFrontName = "none"
+	haproxyName = "HAProxy"
+	handlerName = "Reparto, a handler of the SDK"
+	forwardName = "Reparto, `--forward`"
+)
+
+const manyStreams = 200
+
+func streamsRow(streams int, front string) string { return fmt.Sprint(streams, " | ", front) }
+
 var fronts = []struct {
 	name  string
 	start frontStarter
 }{
-	{"none", noFront},
-	{"HAProxy", haproxyFront},
-	{"Reparto, a handler of the SDK", handlerFront},
-	{"Reparto, `--forward`", forwardFront},
+	{noFrontName, noFront},
+	{haproxyName, haproxyFront},
+	{handlerName, handlerFront},
+	{forwardName, forwardFront},
 }
 
 var (
@@ -47,11 +59,14 @@ var (
 
 // streamsTable compares answers that come piece by piece.
 func streamsTable(z scale) table {
-	t := table{name: "streams", head: "streams | in front", columns: []column{firstPieceTime, pieceDelay, pieceDelayTail, pieceCost}}
-	for _, streams := range []int{1, 200} {
+	t := table{
+		name: "streams", head: "streams | in front", headline: streamsHeadline,
+		columns: []column{firstPieceTime, pieceDelay, pieceDelayTail, pieceCost},
+	}
+	for _, streams := range []int{1, manyStreams} {
 		for _, f := range fronts {
 			measure := func(ctx context.Context, f front) (cells, error) { return measureStreams(ctx, f, streams, z.count(8)) }
-			t.rows = append(t.rows, frontRow(fmt.Sprint(streams, " | ", f.name), f.start, measure))
+			t.rows = append(t.rows, frontRow(streamsRow(streams, f.name), f.start, measure))
 		}
 	}
 	return t
@@ -59,7 +74,7 @@ func streamsTable(z scale) table {
 
 // requestsTable compares small requests whose answers come at once.
 func requestsTable(z scale) table {
-	t := table{name: "requests", head: "in front", columns: []column{replyTime, replyRate, replyCost}}
+	t := table{name: "requests", head: "in front", columns: []column{replyTime, replyRate, replyCost}, headline: requestsHeadline}
 	measure := func(ctx context.Context, f front) (cells, error) {
 		return measureReplies(ctx, f, z.time(2*time.Second))
 	}

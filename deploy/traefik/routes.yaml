@@ -1,17 +1,11 @@
-# The routes for traefik.yaml. Change the addresses 10.0.0.11 and 10.0.0.12. If the
-# balancers share their store (--store postgres://…), replace the line above each "#shared"
-# line with the text after "#shared".
+# The routes for traefik.yaml. Change the addresses 10.0.0.11 and 10.0.0.12.
+#
+# This file is for balancers with a store each. If yours share their store
+# (--store postgres://…), use routes-shared.yaml.
 
 http:
   routers:
     clients: {entryPoints: [clients], rule: "PathPrefix(`/`)", service: balancers}
-    durable:
-      entryPoints: [clients]
-      rule: >-
-        (PathPrefix(`/reparto.v1.TaskService/`) && !PathPrefix(`/reparto.v1.TaskService/Submit`)
-        && !Path(`/reparto.v1.TaskService/StreamCall`))
-        || PathPrefix(`/reparto.v1.ScheduleService/`) || Path(`/reparto.v1.PayloadService/PrepareDownload`)
-      service: durable
     # Each balancer has its own port for workers.
     workers1: {entryPoints: [workers1], rule: "PathPrefix(`/`)", service: balancer1}
     workers2: {entryPoints: [workers2], rule: "PathPrefix(`/`)", service: balancer2}
@@ -22,25 +16,10 @@ http:
         # All calls from one address go to the same balancer, because only that balancer
         # knows the tasks enqueued there.
         strategy: hrw
-        #shared strategy: p2c
         servers:
           - url: h2c://10.0.0.11:9090
           - url: h2c://10.0.0.12:9090
         healthCheck: {mode: grpc, interval: 2s, timeout: 1s}
-    # Calls that need a shared store avoid a balancer that can't reach it, unless none can.
-    durable:
-      failover:
-        service: balancers
-        #shared service: withStore
-        fallback: balancers
-    # The check needs the HTTP port of the balancers (--http 0.0.0.0:8080).
-    withStore:
-      loadBalancer:
-        strategy: p2c
-        servers:
-          - url: h2c://10.0.0.11:9090
-          - url: h2c://10.0.0.12:9090
-        healthCheck: {scheme: http, port: 8080, path: /readyz, interval: 1s, timeout: 1s}
     balancer1:
       loadBalancer:
         servers:

@@ -18,24 +18,13 @@ import (
 // the test ends. It returns the addresses for clients and workers.
 func startCaddy(t *testing.T, balancer string) (clients, workers string) {
 	t.Helper()
-	return startCaddyWith(t, balancer, balancer, strings.Clone)
-}
-
-// startCaddyWith is startCaddy for two balancers, and for a configuration that rewrite has changed.
-func startCaddyWith(t *testing.T, balancer1, balancer2 string, rewrite func(string) string) (clients, workers string) {
-	t.Helper()
-	p := runCaddy(t, balancer1, balancer2, rewrite)
+	p := runCaddy(t, balancer, balancer, shipped(t, "caddy", storeEach))
 	return p.address, p.direct[0]
 }
 
-func runCaddy(t *testing.T, balancer1, balancer2 string, rewrite func(string) string) *proxy {
+func runCaddy(t *testing.T, balancer1, balancer2, text string) *proxy {
 	t.Helper()
-	raw, err := os.ReadFile(filepath.Join("..", "..", "..", "deploy", "caddy", "Caddyfile"))
-	if err != nil {
-		t.Fatal(err)
-	}
 	clients, workers, web := testkit.FreePort(t), testkit.FreePort(t), testkit.FreePort(t)
-	text := rewrite(string(raw))
 	for _, change := range [][2]string{
 		{"{\n\tservers {\n", "{\n\tadmin off\n\tauto_https off\n\tservers {\n"},
 		{"http://:9090 ", "http://" + clients + " "}, {"http://:9091 ", "http://" + workers + " "}, {"http://:9092 ", "http://" + testkit.FreePort(t) + " "},

@@ -5,7 +5,6 @@ import (
 	"flag"
 	"fmt"
 	"net/http"
-	"strings"
 	"testing"
 	"time"
 
@@ -30,7 +29,7 @@ func TestProxy_Output_IsNotBufferedAndSurvivesACut(t *testing.T) {
 			testkit.Program(t, program)
 			streamThrough(t, func(balancer string) *proxy {
 				if program == "caddy" {
-					return runCaddy(t, balancer, balancer, strings.Clone)
+					return runCaddy(t, balancer, balancer, shipped(t, "caddy", storeEach))
 				}
 				return startProxy(t, program, balancer, balancer)
 			})

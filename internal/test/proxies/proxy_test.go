@@ -111,15 +111,11 @@ func hurried(after string) map[string][]string {
 // further changes to the configuration, as pairs of old and new.
 func startProxy(t *testing.T, program, balancer1, balancer2 string, more ...string) *proxy {
 	t.Helper()
-	return startRewritten(t, program, balancer1, balancer2, func(text string) string { return text }, more...)
+	return startConfigured(t, program, balancer1, balancer2, shipped(t, program, storeEach), more...)
 }
 
 // speakTLS enables TLS in a configuration, as described in its first lines.
 func speakTLS(text string) string { return enable(text, "tls") }
-
-// shareStore changes a configuration for balancers that share their store, as described
-// in its first lines.
-func shareStore(text string) string { return enable(text, "shared") }
 
 // enable replaces each line above a line that begins with # and the mark.
 func enable(text, mark string) string {
@@ -136,15 +132,11 @@ func enable(text, mark string) string {
 	return strings.Join(lines, "")
 }
 
-func startRewritten(t *testing.T, program, balancer1, balancer2 string, rewrite func(string) string, more ...string) *proxy {
+func startConfigured(t *testing.T, program, balancer1, balancer2, text string, more ...string) *proxy {
 	t.Helper()
 	p := &proxy{t: t, program: program, dir: testkit.SocketDir(t), address: testkit.FreePort(t), web: testkit.FreePort(t), direct: [2]string{testkit.FreePort(t), testkit.FreePort(t)}}
-	file := map[string]string{"haproxy": "haproxy.cfg", "nginx": "nginx.conf"}[program]
-	raw, err := os.ReadFile(filepath.Join("..", "..", "..", "deploy", program, file))
-	if err != nil {
-		t.Fatal(err)
-	}
-	text, change := rewrite(string(raw)), append(more, p.places(balancer1, balancer2)...)
+	file := configurations[program][storeEach]
+	change := append(more, p.places(balancer1, balancer2)...)
 	for i := 0; i < len(change); i += 2 {
 		if !strings.Contains(text, change[i]) {
 			t.Fatalf("deploy/%s/%s has no %q any more: change the test with it", program, file, change[i])

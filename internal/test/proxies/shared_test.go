@@ -22,7 +22,7 @@ func TestProxy_SharedStore_AnyBalancerServesAnyTask(t *testing.T) {
 			b.WaitLine("listening for gRPC")
 			balancers = append(balancers, b)
 		}
-		p := startRewritten(t, program, one, two, shareStore)
+		p := startConfigured(t, program, one, two, shipped(t, program, sharedStore))
 		var ids []string
 		for i := 0; i < 8 || submitted(t, one) == 0 || submitted(t, two) == 0; i++ {
 			if i == 64 {

@@ -73,21 +73,19 @@ func TestProxy_BalancerIsCutOff_DurableCallsReachTheOther(t *testing.T) {
 	t.Parallel()
 	for program, start := range map[string]func(*testing.T, *pair) (grpc, web string){
 		"haproxy": func(t *testing.T, p *pair) (string, string) {
-			proxy := startRewritten(t, "haproxy", p.grpc[0], p.grpc[1], shareStore)
+			proxy := startConfigured(t, "haproxy", p.grpc[0], p.grpc[1], shipped(t, "haproxy", sharedStore))
 			return proxy.address, proxy.web
 		},
 		"nginx": func(t *testing.T, p *pair) (string, string) {
-			return startRewritten(t, "nginx", p.grpc[0], p.grpc[1], shareStore).address, ""
+			return startConfigured(t, "nginx", p.grpc[0], p.grpc[1], shipped(t, "nginx", sharedStore)).address, ""
 		},
 		"caddy": func(t *testing.T, p *pair) (string, string) {
-			clients, _ := startCaddyWith(t, p.grpc[0], p.grpc[1], func(text string) string {
-				return strings.ReplaceAll(shareStore(text), "health_port 8080", "health_port "+p.webPort)
-			})
-			return clients, ""
+			text := strings.ReplaceAll(shipped(t, "caddy", sharedStore), "health_port 8080", "health_port "+p.webPort)
+			return runCaddy(t, p.grpc[0], p.grpc[1], text).address, ""
 		},
 		"traefik": func(t *testing.T, p *pair) (string, string) {
-			clients, _ := startTraefik(t, p.grpc[0], p.grpc[1], func(text string) string {
-				return strings.ReplaceAll(shareStore(text), "port: 8080", "port: "+p.webPort)
+			clients, _ := startTraefik(t, p.grpc[0], p.grpc[1], sharedStore, func(text string) string {
+				return strings.ReplaceAll(text, "port: 8080", "port: "+p.webPort)
 			})
 			return clients, ""
 		},

@@ -33,7 +33,7 @@ func TestProxy_TLSOnBothSides_Connects(t *testing.T) {
 			"haproxy": {"/etc/haproxy/reparto.pem", both, "/etc/haproxy/ca.pem", trusted},
 			"nginx":   {"/etc/nginx/reparto.pem", cert, "/etc/nginx/reparto.key", key, "/etc/nginx/ca.pem", trusted},
 		}
-		p := startRewritten(t, program, b, b, speakTLS, files[program]...)
+		p := startConfigured(t, program, b, b, speakTLS(shipped(t, program, storeEach)), files[program]...)
 		trust := credentials.NewClientTLSFromCert(ca.Pool(), "localhost")
 		startCrew(t, p.direct[0], grpc.WithTransportCredentials(trust))
 		mustEcho(t, dialSDK(t, p.address, client.WithTransportCredentials(trust)), "secret")
@@ -45,7 +45,7 @@ func TestProxy_TLSOnBothSides_Connects(t *testing.T) {
 		wrong := securetest.Write(dir, "wrong.pem", securetest.NewCA("theirs").PEM)
 		i := slices.Index(files[program], trusted)
 		files[program][i] = wrong
-		p = startRewritten(t, program, b, b, speakTLS, files[program]...)
+		p = startConfigured(t, program, b, b, speakTLS(shipped(t, program, storeEach)), files[program]...)
 		if program == "haproxy" { // wait for its first health checks
 			testkit.Eventually(t, "both balancers are found wanting", func() bool { return strings.Count(p.asks("show stat"), ",L6RSP,") >= 2 })
 		}

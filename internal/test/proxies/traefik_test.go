@@ -16,20 +16,19 @@ import (
 
 // startTraefik starts Traefik with the shipped configuration in front of two balancers, until
 // the test ends. It returns the addresses for clients, and for the workers of the first balancer.
-func startTraefik(t *testing.T, balancer1, balancer2 string, rewrite func(string) string) (clients, workers string) {
+func startTraefik(
+	t *testing.T, balancer1, balancer2 string, s stores, rewrite func(string) string,
+) (clients, workers string) {
 	t.Helper()
 	dir := t.TempDir()
 	clients, workers = testkit.FreePort(t), testkit.FreePort(t)
+	texts := map[string]string{"traefik.yaml": deployed(t, "traefik", "traefik.yaml"), "routes.yaml": shipped(t, "traefik", s)}
 	for file, changes := range map[string][][2]string{
 		"traefik.yaml": {{`":9090"`, clients}, {`":9091"`, workers}, {`":9092"`, testkit.FreePort(t)}, {"/etc/traefik", dir}},
 		"routes.yaml":  {{"10.0.0.11:9090", balancer1}, {"10.0.0.12:9090", balancer2}, {"timeout: 1s", "timeout: 20s"}},
 	} {
-		raw, err := os.ReadFile(filepath.Join("..", "..", "..", "deploy", "traefik", file))
-		if err != nil {
-			t.Fatal(err)
-		}
 		_, noWeb, _ := strings.Cut(testkit.FreePort(t), ":")
-		text := strings.ReplaceAll(rewrite(string(raw)), "port: 8080", "port: "+noWeb)
+		text := strings.ReplaceAll(rewrite(texts[file]), "port: 8080", "port: "+noWeb)
 		for _, change := range changes {
 			if !strings.Contains(text, change[0]) {
 				t.Fatalf("deploy/traefik/%s has no %q any more: change the test with it", file, change[0])
@@ -54,7 +53,7 @@ func TestTraefik_AllCalls_Pass(t *testing.T) {
 	testkit.Program(t, "traefik")
 	t.Parallel()
 	b := startBalancer(t, dispatch.Options{})
-	clients, workers := startTraefik(t, b, b, shareStore)
+	clients, workers := startTraefik(t, b, b, sharedStore, strings.Clone)
 	allKindsOfCallsPass(t, clients, workers)
 }
 
@@ -62,7 +61,7 @@ func TestTraefik_OneBalancerIsDown_ClientsReachTheOther(t *testing.T) {
 	testkit.Long(t)
 	testkit.Program(t, "traefik")
 	t.Parallel()
-	clients, workers := startTraefik(t, startBalancer(t, dispatch.Options{}), testkit.FreePort(t), strings.Clone)
+	clients, workers := startTraefik(t, startBalancer(t, dispatch.Options{}), testkit.FreePort(t), storeEach, strings.Clone)
 	allKindsOfCallsPass(t, clients, workers)
 }
 
@@ -72,7 +71,7 @@ func TestTraefik_ReadTimeout_CutsAWorkerDespiteHeartbeats(t *testing.T) {
 	testkit.Program(t, "traefik")
 	t.Parallel()
 	b := startBalancer(t, dispatch.Options{Heartbeat: time.Second})
-	_, workers := startTraefik(t, b, b, strings.NewReplacer("readTimeout: 0", "readTimeout: 2s").Replace)
+	_, workers := startTraefik(t, b, b, storeEach, strings.NewReplacer("readTimeout: 0", "readTimeout: 2s").Replace)
 	w := startCrew(t, workers)
 	testkit.Eventually(t, "the worker has registered again", func() bool { return w.registered.Load() > 1 })
 }

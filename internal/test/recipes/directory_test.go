@@ -62,6 +62,26 @@ func TestBackup_OfAStoppedBalancer_OutlastsFailedBackups(t *testing.T) {
 	s.wantFilled()
 }
 
+// Without a PATH, the first program of each block fails. The block must stop there, and leave the shell as it was.
+func TestBackup_PastedBlockFails_StopsAndKeepsTheTerminal(t *testing.T) {
+	t.Parallel()
+	page, err := os.ReadFile("../../../docs/" + backupPage)
+	s := &shell{T: t, dir: t.TempDir()}
+	s.check(err)
+	blocks := 0
+	for _, found := range code.FindAllStringSubmatch(string(page), -1) {
+		if !strings.Contains(found[1], "set -eu") {
+			continue
+		}
+		blocks++
+		const terminal = "set +e; PATH=/nonexistent; command_not_found_handle() { echo failed >&3; return 1; }; exec 3>&1\n"
+		s.want(terminal+found[1]+`false; echo "open $unset"`, "failed open")
+	}
+	if blocks == 0 {
+		t.Error("the page has no block with set -eu")
+	}
+}
+
 func TestRecovery_MissingMarker_KeepsAllTasks(t *testing.T) {
 	testkit.Long(t)
 	t.Parallel()

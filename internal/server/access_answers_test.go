@@ -56,7 +56,7 @@ func TestAnswers_OfAnotherSession_CountOnlyFromSamePrincipal(t *testing.T) {
 			}
 			table.WriteString("\n")
 		}
-		inDocument(t, "answers-access", table.String())
+		inDocument(t, rightsPage, "answers-access", table.String())
 	})
 }
 

@@ -517,7 +517,7 @@ func (w *town) register(ctx context.Context, function string) error {
 const textBoth = `  - {name: text, submit: ["*"], work: ["*"]}` + "\n"
 
 // TestAccess_EachCall_MatchesDocumentation makes each call as each kind of caller and compares the results with
-// the table in docs/reference/rights.md.
+// the table in testdata/access.txt. If that changes, check the table of rights in docs/reference/rights.md.
 func TestAccess_EachCall_MatchesDocumentation(t *testing.T) {
 	w := newTown(t, textBoth)
 	w.steady()
@@ -553,7 +553,7 @@ func TestAccess_EachCall_MatchesDocumentation(t *testing.T) {
 		}
 		table.add(r.name, answers)
 	}
-	inDocument(t, "access", table.String())
+	inDocument(t, "testdata/access.txt", "access", table.String())
 }
 
 // steady starts a worker that serves sum until the test ends.

@@ -7,13 +7,13 @@ import (
 	"testing"
 )
 
-var rewrite = flag.Bool("rewrite", false, "write the tables of access into docs/reference/rights.md")
+var rewrite = flag.Bool("rewrite", false, "write the tables of access into their files")
 
-// inDocument compares a table with the one between its marks in docs/reference/rights.md, or
-// writes it there.
-func inDocument(t *testing.T, mark, table string) {
+const rightsPage = "../../docs/reference/rights.md"
+
+// inDocument compares a table with the one between its marks in a file, or writes it there.
+func inDocument(t *testing.T, file, mark, table string) {
 	t.Helper()
-	const file = "../../docs/reference/rights.md"
 	text, err := os.ReadFile(file)
 	if err != nil {
 		t.Fatal(err)

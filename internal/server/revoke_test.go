@@ -111,11 +111,11 @@ func (w *town) change(edit func(string) string) {
 const both = `  - {name: both, tokens: [HASH], submit: ["**"], work: ["**"]}` + "\n"
 
 // TestAccess_RightsChange_EndsOpenCallsAsDocumented compares which open calls end after a change of
-// rights with the second table of docs/reference/rights.md.
+// rights with the table of open requests in docs/reference/rights.md.
 func TestAccess_RightsChange_EndsOpenCallsAsDocumented(t *testing.T) {
 	simulate(t, func(t *testing.T, at *site) {
 		var table strings.Builder
-		table.WriteString("| open call | its token is revoked | it may do nothing any more | it may no longer do this | something else changes |\n|---|---|---|---|---|\n")
+		table.WriteString("| open request | its token is revoked | it may do nothing any more | it may no longer do this | something else changes |\n|---|---|---|---|---|\n")
 		results := map[string][]string{}
 		var names []string
 		for n, edit := range []func(string) string{
@@ -171,7 +171,7 @@ func TestAccess_RightsChange_EndsOpenCallsAsDocumented(t *testing.T) {
 		for _, name := range names {
 			fmt.Fprintf(&table, "| `%s` | %s |\n", name, strings.Join(results[name], " | "))
 		}
-		inDocument(t, "open-access", table.String())
+		inDocument(t, rightsPage, "open-access", table.String())
 	})
 }
 

@@ -27,7 +27,7 @@ x-balancer: &balancer
     REPARTO_BLOBS: s3://tasks/reparto?endpoint=http://s3:7070&public-endpoint=http://s3.localhost:7070&path-style=1
     AWS_ACCESS_KEY_ID: reparto
     AWS_SECRET_ACCESS_KEY: reparto-secret
-    REPARTO_HTTP_ORIGIN: ${REPARTO_HTTP_ORIGIN:-} # of your web page; see docs/guides/browser.md
+    REPARTO_HTTP_ORIGIN: ${REPARTO_HTTP_ORIGIN:-} # of your web page; see docs/guides/http.md#in-a-web-browser
   # Compose stops a service before those that it depends on.
   depends_on:
     postgres:

@@ -122,7 +122,7 @@ func TestUnique_RetryByHand_HoldsNoValue(t *testing.T) {
 	}
 }
 
-// docs/operate/upgrading.md advises this limit for jobs that are retried by hand.
+// docs/operate/older-releases.md advises this limit for jobs that are retried by hand.
 func TestUnique_RetryByHandUnderKeepFirst_TakesTurnsAndBlocksDuplicates(t *testing.T) {
 	u := startUniqueJobs(t)
 	u.keepFirst()

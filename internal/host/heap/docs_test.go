@@ -33,7 +33,7 @@ func documented() string {
 		{"outcomes kept under clients' own ids: `--max-kept-bytes`", func(l Limits) int { return l.Kept }, size},
 		{"output that waits for the store: `--max-output-bytes`", func(l Limits) int { return l.Output }, size},
 		{"unread outcomes of one client: `--max-outbox`", func(l Limits) int { return l.Outbox }, size},
-		{"calls open on one connection: `--max-streams`", func(l Limits) int { return l.Streams }, number},
+		{"requests open on one connection: `--max-streams`", func(l Limits) int { return l.Streams }, number},
 		{"received before it is read: `--stream-window`", func(l Limits) int { return l.Window }, size},
 		{"heap above which large messages wait: `--intake-limit`", func(l Limits) int { return l.Intake }, size},
 		{"memory limit of Go: `GOMEMLIMIT`", func(l Limits) int { return l.Heap }, size},

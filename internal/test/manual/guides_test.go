@@ -22,6 +22,15 @@ type guide struct {
 	check func(e *example)
 }
 
+// inTurn joins the checks of a page's sections. They share one balancer.
+func inTurn(checks ...func(e *example)) func(e *example) {
+	return func(e *example) {
+		for _, check := range checks {
+			check(e)
+		}
+	}
+}
+
 var guides = slices.Concat(callGuides, jobGuides, limitGuides, queueSizeGuides, workflowGuides)
 
 // testedElsewhere names the test of each page whose code needs more than a balancer, such as a framework.
@@ -29,12 +38,12 @@ var testedElsewhere = map[string]string{
 	"docs/guides/agents.md":   "sdk/python/tests/adapters/test_openai_agents.py",
 	"docs/guides/amqp.md":     "cmd/amqp/main_test.go",
 	"docs/guides/asynq.md":    "internal/server/embedded/asynq_test.go",
-	"docs/guides/browser.md":  "sdk/typescript/test/chat-oracle.test.mjs",
 	"docs/guides/bullmq.md":   "sdk/typescript/frameworks/guides.mjs",
 	"docs/guides/celery.md":   "sdk/python/tests/frameworks/test_guides.py",
 	"docs/guides/chat.md":     "sdk/typescript/test/chat-transport.test.ts",
 	"docs/guides/django.md":   "sdk/python/tests/frameworks/test_guides.py",
 	"docs/guides/embedded.md": "internal/server/embedded/manual_test.go",
+	"docs/guides/http.md":     "sdk/typescript/test/chat-oracle.test.mjs",
 	"docs/guides/moving.md":   "sdk/python/tests/test_examples.py",
 	"docs/guides/recipes.md":  "sdk/typescript/frameworks/guides.mjs",
 	"docs/guides/river.md":    "repartotest/guide_test.go",

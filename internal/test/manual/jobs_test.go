@@ -37,7 +37,7 @@ var jobGuides = []guide{
 	{"docs/guides/callbacks.md", []string{"insertJob", "saveOutcome", "writeExport"}, checkCallbacks},
 	{"docs/guides/transactions.md", nil, checkTransactions},
 	{"docs/guides/middleware.md", []string{"trackError", "bookCourier", "recordDuration"}, checkMiddleware},
-	{"docs/guides/testing.md", nil, checkTests},
+	{"docs/guides/testing.md", nil, inTurn(checkTests, checkWorkflowTests)},
 	{"docs/guides/graceful-shutdown.md", []string{"encodeVideo"}, checkGracefulShutdown},
 	{"docs/guides/payloads.md", nil, checkPayloads},
 }

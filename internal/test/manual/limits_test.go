@@ -11,12 +11,9 @@ import (
 )
 
 var limitGuides = []guide{
-	{"docs/guides/unique-jobs.md", nil, checkUniqueJobs},
-	{"docs/guides/concurrency.md", []string{"writeExport", "encode"}, checkConcurrency},
-	{"docs/guides/priorities.md", nil, checkPriorities},
+	{"docs/guides/same-key.md", []string{"saveEvent"}, inTurn(checkUniqueJobs, checkDebounce, checkOrdering)},
+	{"docs/guides/concurrency.md", []string{"writeExport", "encode"}, inTurn(checkConcurrency, checkPriorities)},
 	{"docs/guides/rate-limits.md", nil, checkRateLimits},
-	{"docs/guides/ordering.md", nil, checkOrdering},
-	{"docs/guides/debounce.md", []string{"saveEvent"}, checkDebounce},
 }
 
 func (e *example) limits(function string) admin.FunctionLimits {

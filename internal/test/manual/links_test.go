@@ -62,11 +62,11 @@ func TestLinks_Broken_AreReported(t *testing.T) {
 func TestLinks_FaultyOldPaths_AreReported(t *testing.T) {
 	files := map[string][]byte{
 		oldPathsPage: []byte("| `docs/was.md` | [a](../a.md) |\n| `docs/lost.md` | [b](b.md) |\n" +
-			"| `docs/stub.md` | [a](../a.md) |\n"),
+			"| `docs/stub.md` | [a](../a.md) |\n| `docs/merged.md` | [a](../a.md#top) |\n"),
 		"docs/a.md":    []byte("# Top\n"),
 		"docs/stub.md": []byte("See [a](a.md).\n"),
 	}
-	released := []string{"docs/a.md#top", "docs/was.md#top", "docs/was.md#gone", "docs/unlisted.md"}
+	released := []string{"docs/a.md#top", "docs/was.md#top", "docs/was.md#gone", "docs/unlisted.md", "docs/merged.md"}
 	want := []string{
 		"docs/lost.md: its row leads to docs/reference/b.md, which is missing",
 		"docs/stub.md: a file has this old path: delete the file or the row",

@@ -16,8 +16,9 @@ import (
 // that table.
 const oldPathsPage = "docs/reference/old-paths.md"
 
-// oldPathRow matches a row in oldPathsPage. Its groups are the old path, and the relative link to today's page.
-var oldPathRow = regexp.MustCompile("(?m)^\\| `(.+)` \\| \\[.+\\]\\((.+)\\) \\|$")
+// oldPathRow matches a row in oldPathsPage. Its groups are the old path, and the relative link to today's page,
+// without its heading.
+var oldPathRow = regexp.MustCompile("(?m)^\\| `(.+)` \\| \\[.+\\]\\(([^#\n]+)(?:#.+)?\\) \\|$")
 
 // TestLinks_OfReleases_Resolve checks that the links of past releases still lead to a page of today's manual. A release
 // shows such links in its error messages and configuration files, for example.

@@ -18,16 +18,17 @@ import (
 )
 
 var workflowGuides = []guide{
-	{"docs/guides/workflows.md", []string{"createAccount int", "sendTips", "charge", "importPage int"}, checkWorkflows},
+	{
+		"docs/guides/workflows.md", []string{"createAccount int", "sendTips", "charge", "importPage int", "notify"},
+		inTurn(checkWorkflows, checkDeterminism),
+	},
 	{"docs/guides/child-workflows.md", []string{"resizePhoto int", "listPhotos []int", "post"}, checkChildren},
 	{"docs/guides/signals.md", []string{"reply", "beginPayment", "mailNotes"}, checkSignals},
 	{"docs/guides/human-approval.md", []string{"mailApprover", "pay", "notify"}, checkHumanApproval},
 	{"docs/guides/compensation.md", []string{"askBank", "sendInvoice", "book", "charge"}, checkCompensation},
 	{"docs/guides/repairing-workflows.md", nil, checkRepairs},
-	{"docs/guides/determinism.md", []string{"notify"}, checkDeterminism},
 	{"docs/guides/changing-code.md", []string{"notify", "cutoff int", "deployed int"}, checkChangingCode},
 	{"docs/guides/long-running-workflows.md", []string{"checkFeed int"}, checkEndlessPattern},
-	{"docs/guides/testing-workflows.md", nil, checkWorkflowTests},
 	{"docs/guides/job-dependencies.md", nil, checkDependencies},
 	{"docs/guides/output.md", []string{"writePage string"}, checkOutput},
 	{"docs/guides/temporal.md", []string{"reserve", "ship string"}, checkTemporal},
@@ -258,8 +259,8 @@ func checkRepairs(e *example) {
 	e.equal(e.outcome(id), "home")
 }
 
+// checkDeterminism needs the worker that checkWorkflows has started.
 func checkDeterminism(e *example) {
-	e.work()
 	id := e.suspended(e.enqueue("trial", "1")).ID
 	firstPassEnded := time.Now().UnixMilli()
 	e.signal(id, "subscribe", "")

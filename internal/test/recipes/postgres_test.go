@@ -84,7 +84,7 @@ func TestMigrate_BesideABalancer_ChangesOnlyIndexes(t *testing.T) {
 	if s.run(indexes) == todays {
 		t.Error("the indexes for older balancers were not built")
 	}
-	s.run(s.recipe("operate/upgrading.md", "--drop-older-indexes"))
+	s.run(s.recipe(olderReleases, "--drop-older-indexes"))
 	s.want(indexes, todays)
 	s.wantFilled()
 }

@@ -14,8 +14,9 @@ import (
 )
 
 const (
-	upgradeSteps = "operate/upgrading.md#Upgrading"
-	returnSteps  = "operate/upgrading.md#Return to an older release"
+	upgradeSteps  = "operate/upgrading.md#Upgrading"
+	returnSteps   = "operate/upgrading.md#Return to an older release"
+	olderReleases = "operate/older-releases.md"
 
 	// thirdRelease is the commit of 0.3.0. It is the newest release that is too old to open the data directories of the
 	// current code.
@@ -104,7 +105,7 @@ func TestReturn_LastReleaseOnPostgres_KeepsTasksAndOutboxRows(t *testing.T) {
 
 	s.installToday()
 	b = s.serve(onPostgres)
-	s.run(s.recipe("operate/upgrading.md", "--drop-older-indexes"))
+	s.run(s.recipe(olderReleases, "--drop-older-indexes"))
 	s.run(installOutbox)
 	s.wantFilled()
 	s.run("reparto enqueue --id later sum 3,4")
@@ -114,7 +115,7 @@ func TestReturn_LastReleaseOnPostgres_KeepsTasksAndOutboxRows(t *testing.T) {
 
 	s.installRelease(s.lastRelease())
 	b = s.serve(onPostgres)
-	s.start(s.recipe(returnSteps, "reparto-outbox") + " postgres:///reparto")
+	s.start(s.recipe(olderReleases+"#Return to an older release", "reparto-outbox") + " postgres:///reparto")
 	s.await(listIDs, "later order-7 refused row-before row-later waiting")
 	s.wantResult("later", "7")
 	s.stop(b)
@@ -172,7 +173,7 @@ func TestReturn_UnreadableTasksOnPostgres_NeedsTheirDeletionAndAMigration(t *tes
 
 	s.installToday()
 	b = s.serve(onPostgres)
-	s.run(s.recipe("operate/upgrading.md", "--drop-older-indexes"))
+	s.run(s.recipe(olderReleases, "--drop-older-indexes"))
 	indexes := psql("reparto", "SELECT indexname FROM pg_indexes WHERE tablename = 'task' ORDER BY 1")
 	withoutOlder := s.run(indexes)
 	s.run("reparto enqueue --id later sum 3,4; reparto enqueue --manual --id order-7 ask question")

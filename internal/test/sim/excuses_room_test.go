@@ -12,7 +12,7 @@ import (
 )
 
 // This file decides when a full quota or full memory is a valid reason for a task to wait. Such waits are exceptions to
-// the promise "Every task ends without an operator" (number 16 in docs/start/promises.md). When a balancer reports a
+// the promise "Every task ends without an operator" (number 16 in docs/reference/promises.md). When a balancer reports a
 // full quota or full memory, the simulation's checks believe the report only if the store really had enough tasks to
 // reach that limit.
 

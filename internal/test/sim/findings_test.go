@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// A promise is a line of docs/start/promises.md, or another rule that a world checks.
+// A promise is a line of docs/reference/promises.md, or another rule that a world checks.
 type promise string
 
 const (

@@ -8,7 +8,7 @@ import (
 )
 
 // A knownFault is a way in which the product breaks promises. It fails no seed that it explains, and
-// docs/start/promises.md names it. Delete its entry with its fix.
+// docs/internals/known-faults.md names it. Delete its entry with its fix.
 //
 // A finding belongs here if it neither loses nor repeats a task. It must also be rarer than one seed in 1,000, or
 // lie in the paging of cold tasks or the rotation of keys.

@@ -359,10 +359,7 @@ describe.each(["ai", "ai-7"])("with the package %s", (ai) => {
 test("the code of the guide to web pages runs", async () => {
   const b = await balancer(`--http-origin=${stage.origin}`);
   worker(b.grpc, { sum: () => "6", dictate: (task, { emit }) => emit(task.text()) });
-  const guide = readFileSync("../../docs/guides/browser.md", "utf8").replaceAll(
-    "http://localhost:8080",
-    b.http,
-  );
+  const guide = readFileSync("../../docs/guides/http.md", "utf8").replaceAll("http://localhost:8080", b.http);
   const [fetching, streaming, signedIn] = [...guide.matchAll(/```j\w+\n(.*?)```/gs)].map(([, code]) => code);
   const contents = `document.body.append(document.createElement("output"));
     const session = { accessToken: "token" }, console = { log: (sum) => (document.title = sum) };

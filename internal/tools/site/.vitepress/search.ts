@@ -18,9 +18,10 @@ export const search: DefaultTheme.LocalSearchOptions = {
       boost: { title: 4, titles: 2, text: 2 },
       // A guide answers most questions, and links to the reference for the rest.
       boostDocument: (id: string) => {
+        if (id.includes("/older-releases.")) return 0.1;
         if (/\/(upgrading|benchmarks)\./.test(id)) return 0.3;
         // These guides cover the same subjects for one kind of client. Their readers add that client's name.
-        if (/\/guides\/(amqp|browser|chat|django|exec|http|mobile|moving|services)\./.test(id)) return 0.7;
+        if (/\/guides\/(amqp|chat|django|exec|http|moving|services)\./.test(id)) return 0.7;
         return id.includes("/reference/") ? 0.5 : 1;
       },
     },

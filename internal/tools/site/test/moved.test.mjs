@@ -20,3 +20,13 @@ test("an old address leads to the same heading of the new page", async (t) => {
   await page.waitForURL("/reference/limits.html#strict-order");
   assert.match(await page.locator("h1").textContent(), /keys and limits/);
 });
+
+test("the address of a merged page leads to its section, or to the heading that it names", async (t) => {
+  const { browser, page } = await openSite();
+  t.after(() => browser.close());
+  await page.goto("/guides/debounce.html", { waitUntil: "commit" });
+  await page.waitForURL("/guides/same-key.html#debounce-and-batching");
+  await page.goto("/guides/testing-workflows.html#replay-tests", { waitUntil: "commit" });
+  await page.waitForURL("/guides/testing.html#replay-tests");
+  assert.match(await page.locator("#replay-tests").textContent(), /Replay tests/);
+});

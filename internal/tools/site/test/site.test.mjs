@@ -14,12 +14,12 @@ for (const [words, wanted] of Object.entries({
   concurrency: "guides/concurrency",
   cron: "guides/cron-jobs",
   "How do I retry with exponential backoff?": "guides/retries",
-  deduplication: "guides/unique-jobs",
+  deduplication: "guides/same-key",
   "graceful shutdown": "guides/graceful-shutdown",
   "dead letter queue": "guides/failed-jobs",
   "run task monthly": "guides/cron-jobs",
   "revoke subtask": "guides/cancelling",
-  "unique job per period": "guides/unique-jobs",
+  "unique job per period": "guides/same-key",
   "avoid overloading worker": "guides/calls",
   "arguments not JSON serializable": "guides/jobs",
   "stop active job": "guides/cancelling",
@@ -39,6 +39,22 @@ for (const [words, wanted] of Object.entries({
   test(`"${words}" finds ${wanted} among its first two pages`, async () => {
     const found = pagesOf(await search(page, words));
     assert.ok(found.slice(0, 2).includes(wanted), `found ${found}`);
+  });
+}
+
+for (const [words, wanted] of Object.entries({
+  debounce: "same-key.html#debounce",
+  ordering: "same-key.html#ordering",
+  unique: "same-key.html#unique",
+  priorities: "concurrency.html#priorities",
+  determinism: "workflows.html#determinism",
+  "testing workflows": "testing.html#testing-workflows",
+  mobile: "http.html#in-a-mobile-app",
+  browser: "http.html#in-a-web-browser",
+})) {
+  test(`"${words}" finds the section ${wanted} among its first three results`, async () => {
+    const found = (await search(page, words)).slice(0, 3);
+    assert.ok(found.some((link) => link.startsWith(`/guides/${wanted}`)), `found ${found}`);
   });
 }
 

@@ -907,7 +907,7 @@ var (
 	//	observe         `observe`
 	//	administer      `admin`
 	//
-	// docs/reference/rights.md has the answer of each call to each kind of caller.
+	// docs/reference/rights.md says what each right allows.
 	//
 	// optional string right = 83741;
 	E_Right = &file_reparto_v1_payload_proto_extTypes[0]

@@ -20,7 +20,7 @@ for (const [words, wanted] of Object.entries({
   "run task monthly": "guides/cron-jobs",
   "revoke subtask": "guides/cancelling",
   "unique job per period": "guides/same-key",
-  "avoid overloading worker": "guides/calls",
+  "avoid overloading worker": "guides/overload",
   "arguments not JSON serializable": "guides/jobs",
   "stop active job": "guides/cancelling",
   "clean up old results": "guides/cancelling",

@@ -538,7 +538,7 @@ export const PayloadService: GenService<{
  *   observe         `observe`
  *   administer      `admin`
  *
- * docs/reference/rights.md has the answer of each call to each kind of caller.
+ * docs/reference/rights.md says what each right allows.
  *
  * @generated from extension: string right = 83741;
  */

@@ -114,8 +114,12 @@ func (p *page) function() (any, error) {
 }
 
 func (lc locale) functionFigures(s *situation, f *pb.Function) []figure {
-	failed := lc.failedFigure(s, f.Name, s.failures(f.Name).Failed)
+	stored := s.failures(f.Name).Failed
+	failed := lc.failedFigure(s, f.Name, stored)
 	failed.Path = tasksPath(f.Name, "FAILED")
+	if stored == 0 && s.tallies[f.Name].Calls.WithError > 0 {
+		failed.Path = functionPath(f.Name) + "#call-errors"
+	}
 	times := func(key, word string, l *pb.Latency) figure {
 		return figure{Key: key, Name: lc.T[word], Value: lc.span(l.GetP50()), Note: fmt.Sprintf(lc.T["P99Is"], lc.span(l.GetP99()))}
 	}

@@ -213,7 +213,7 @@ func (h *history) points(function string, of timeRange) []point {
 		}
 		rate := func(n int64) float64 { return float64(n) / p.to.Sub(p.from).Seconds() }
 		all = append(all, point{h.lastAt.Sub(p.to), [...]float64{
-			inRate: rate(r.Submitted), outRate: rate(r.Finished), failureRate: rate(r.Failed),
+			inRate: rate(r.Submitted), outRate: rate(r.Finished), failureRate: rate(r.Failed - r.Calls.Failed + r.Calls.WithError),
 			queuedTasks: float64(r.Queued), runningTasks: float64(r.Running), waitSeconds: r.Wait.Seconds(), runSeconds: r.Run.Seconds(),
 		}})
 	}

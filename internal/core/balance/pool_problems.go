@@ -153,7 +153,7 @@ func (p *Pools) problemsOf(now time.Time, f *function) (all []Problem) {
 		add(ProblemMaxWait, reachedMaxWaitOf(f))
 	}
 	all = append(all, p.failingOf(now, f)...)
-	if len(all) == 0 && t.timeouts.isOn(now) && t.timeoutScore > wasteToBegin/2 {
+	if len(all) == 0 && t.hasTimeouts(now) {
 		add(ProblemTimeouts, nil)
 	}
 	return all
@@ -164,7 +164,15 @@ func (f *function) isOverloaded(now time.Time) bool {
 	t := &f.pool.troubles
 	isServed := !f.paused && f.ring.Active() > 0 // otherwise its queue is long for another reason
 	isCured := f.maxWait() > 0 && f.maxWait() <= t.overload.MaxWait
-	return t.overloaded.isOn(now) && isServed && !isCured && f.queue.longestWait(now) > t.overload.Waited/4
+	if !t.overloaded.isOn(now) || !isServed || isCured {
+		return false
+	}
+	return t.hasTimeouts(now) || f.queue.longestWait(now) > t.overload.Waited/4
+}
+
+// hasTimeouts reports whether many of the latest calls have timed out.
+func (t *poolTroubles) hasTimeouts(now time.Time) bool {
+	return t.timeouts.isOn(now) && t.timeoutScore > wasteToBegin/2
 }
 
 // maxWait returns the function's task.FunctionLimits.MaxWait; 0 if it has none.

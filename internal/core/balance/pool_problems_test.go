@@ -104,6 +104,9 @@ func TestProblems_BadDays_AreNamedWhileTheyLast(t *testing.T) {
 func TestProblems_SlightOverload_IsShownMostOfTheTime(t *testing.T) {
 	seen := badDay(1, callers{rate: 4, timeout: 8}).watch(t, 1)
 	during := shareOf(seen, 100, 300, func(s sighting) bool { return s.has(balance.ProblemOverloaded) })
+	if other := shareOf(seen, 100, 345, func(s sighting) bool { return s.has(balance.ProblemTimeouts) }); other > 0 {
+		t.Errorf("for %.2f of the time, its timeouts are shown without their cause", other)
+	}
 	if after := shareOf(seen, 345, math.Inf(1), sighting.hasAny); during < 0.75 || after > 0 {
 		t.Errorf("it is shown for %.2f of its time, and for %.2f of the time after", during, after)
 	}

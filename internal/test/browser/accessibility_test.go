@@ -32,6 +32,8 @@ func (b *balancer) fill() {
 	b.report()(nasty)
 	b.order("order-1042")
 	_ = b.command("enqueue", "--wait", "--id", "seat-1", "seat.book", "card").Run() // it fails
+	b.startPool(nasty)
+	b.callPool()
 }
 
 // failJoin creates a graph whose last task, "invoice", is cancelled because one of three pages fails.
@@ -48,7 +50,7 @@ var pages = []string{
 	"", "functions", "function?name=sum", "limits?name=sleep", "workers", "worker?id=worker-1", "tasks", "tasks?state=FAILED&owner=nobody", "tasks/done-1", "tasks/nasty-1", "tasks/runs-1",
 	"bulk?do=retry&state=FAILED", "failures", "try?task=done-1", "moving", "cluster", "settings", "tasks/missing", "signin",
 	"schedules", "schedule?id=nightly", "tasks/invoice", "tasks/invoice-1", "tasks/report", "tasks/order-1042", "approvals",
-	"find?q=sum", "retry?task=seat-1&from=reserve", "tasks/seat-1",
+	"find?q=sum", "retry?task=seat-1&from=reserve", "tasks/seat-1", "function?name=ocr", "worker?id=ocr-4",
 }
 
 // TestPages_EachLanguageAndColourScheme_AreAccessible checks each page against the rules of

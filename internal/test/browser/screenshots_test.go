@@ -36,6 +36,10 @@ func TestScreenshots_Rewrite_TakesThoseOfTheDocumentation(t *testing.T) {
 	order := func() { b.order("order-1042") }
 	report := func() { b.report()("sales\nreturns\nstock\nsuppliers") }
 	scan := func() { _ = b.command("enqueue", "--wait", "--id", "atlas", "book.scan", pages).Run() } // it fails
+	pool := func() {
+		b.startPool("CUDA error: device not found")
+		b.callPool()
+	}
 	for _, shot := range []struct {
 		name, path, colours, wants string
 		height                     int64
@@ -50,6 +54,7 @@ func TestScreenshots_Rewrite_TakesThoseOfTheDocumentation(t *testing.T) {
 		{"tasks", "tasks", "light", "report.build", 760, report},
 		{"large-run", "tasks/atlas", "dark", "page.read", 845, scan},
 		{"failures", "failures", "light", "Delete", 372, nil},
+		{"pool", "function?name=ocr", "light", "Recent errors of calls", 900, pool},
 	} {
 		if shot.before != nil {
 			shot.before()

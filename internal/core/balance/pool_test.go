@@ -326,19 +326,19 @@ func TestPools_EndlessDistinctErrors_StayWithinTheirCountedBytes(t *testing.T) {
 		for i := range functions { // so that the other tables have their size
 			call(i, nil)
 		}
-		before := liveHeap()
+		before, withoutErrors := liveHeap(), d.s.Memory().Keys
 		for i := range 20_000 {
 			call(i, &task.Failure{Reason: "PANIC", ErrorType: fmt.Sprint(i), Message: strings.Repeat("é", 2000)})
 		}
 		limit := 2 * min(2<<20, cmp.Or(memory, math.MaxInt)/128)
-		counted, grown := d.s.Memory().Outcomes, liveHeap()-before
+		counted, grown := d.s.Memory().Keys-withoutErrors, liveHeap()-before
 		if counted > limit || counted < limit*9/10 || grown > counted+64<<10 {
 			t.Errorf("with %d bytes of memory, the errors count as %d and take %d; the limit is %d", memory, counted, grown, limit)
 		}
 		for i := range 5 {
 			d.s.Leave(d.now, balance.Leaving{Session: d.s.FindSession(fmt.Sprint("w", i))})
 		}
-		if left := d.s.Memory().Outcomes; left > limit/2 {
+		if left := d.s.Memory().Keys; left > limit/2 {
 			t.Errorf("%d bytes are left without workers", left)
 		}
 	}

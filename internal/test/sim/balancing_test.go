@@ -2,11 +2,13 @@ package sim
 
 import (
 	"errors"
+	"fmt"
 	"time"
 
 	"reparto/client"
 	"reparto/client/admin"
 	"reparto/gen/reason"
+	pb "reparto/gen/reparto/v1"
 )
 
 var (
@@ -31,6 +33,19 @@ func (p *plan) chooseBalancing(d dice) {
 func isMaxWait(err error) bool {
 	e, ok := errors.AsType[*client.Error](err)
 	return ok && e.Reason == string(reason.TaskExpired) && e.RetryAfter > 0
+}
+
+// poolProblemsAt describes the problems that a balancer shows for the whole cluster. None may outlast all tasks.
+func (w *world) poolProblemsAt(b *balancer, c *client.Client) (shown []string) {
+	resp := &pb.ListPoolProblemsResponse{}
+	err := c.Invoke(w.ctx, pb.AdminService_ListPoolProblems_FullMethodName, &pb.ListPoolProblemsRequest{Cluster: true}, resp)
+	if err != nil {
+		return []string{fmt.Sprintf("%s lists no problems: %v", b.name, err)}
+	}
+	for _, p := range resp.GetProblems() {
+		shown = append(shown, fmt.Sprintf("%s shows the problem %s of %s", b.name, p.GetKind(), p.GetFunction()))
+	}
+	return shown
 }
 
 // checkMaxWait: a call that max-wait has ended has waited for that long, and no handler has got it.

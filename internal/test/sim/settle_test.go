@@ -174,6 +174,7 @@ func (w *world) held() string {
 				held = append(held, fmt.Sprintf("%s has the assignments %+v of %s (%v)", b.name, info.Running, info.ID, err))
 			}
 		}
+		held = append(held, w.poolProblemsAt(b, c)...)
 		c.Close()
 	}
 	if marks, err := w.endMarks(); len(marks) > 0 || err != nil {

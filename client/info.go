@@ -94,6 +94,8 @@ type TaskInfo struct {
 	Plan *RetryPlan `json:"plan,omitempty"`
 	// StepBackoff says that a step waits for its next try. The last of Attempts has that step and its error.
 	StepBackoff bool `json:"step_backoff,omitempty"`
+	// Submitted says that the task is a call, which the balancer has stored because a limit of its function needs that.
+	Submitted bool `json:"submitted,omitempty"`
 	// Enqueued is when the balancer received the task, RunAt when it may run, and
 	// ExpireAt when it expires if it has no outcome.
 	Enqueued time.Time `json:"enqueue_time"`
@@ -277,7 +279,8 @@ func infoOf(t *pb.Task) TaskInfo {
 		Progress: progressOf(t.GetProgress()), Attempt: int(t.GetAttempt()), Started: convert.Time(t.GetStartTime()), PayloadPreview: t.GetPayloadPreview(),
 		Manual: t.GetManual(), ParentID: t.GetParentId(), ChildName: t.GetChildName(), Detached: t.GetDetached(),
 		Unique: t.GetUnique(), UniqueUntilStart: t.GetUniqueUntilStart(), StepBackoff: t.GetStepBackoff(),
-		HasSaves: t.GetHasSaves(), Children: countsOf(t.GetChildren()), Steps: stepsOf(t.GetSteps()),
+		Submitted: t.GetSubmitted(),
+		HasSaves:  t.GetHasSaves(), Children: countsOf(t.GetChildren()), Steps: stepsOf(t.GetSteps()),
 		CleanUp: t.GetCleanUp(), RunningStep: stepTryOf(t.GetRunningStep()), Signals: signalsOf(t.GetSignals()),
 		UnreadSignals: int(t.GetUnreadSignals()), AwaitedSignals: t.GetAwaitedSignals(),
 		BegunAgain: int(t.GetBegunAgain()), BegunAgainAt: convert.Time(t.GetBeginAgainTime()),

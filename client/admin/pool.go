@@ -32,7 +32,7 @@ type WorkerFigures struct {
 	// Tasks is how many recent attempts have ended at the worker, and Share their part of all, from 0 to 1.
 	Tasks int64   `json:"tasks"`
 	Share float64 `json:"share"`
-	// Errors is how many of them count against the worker: errors, and timeouts that a healthy worker would not have
+	// Errors is how many of them were errors, requests for a retry, or timeouts that a healthy worker would not have
 	// had.
 	Errors int64 `json:"errors"`
 	// RunTime is the mean time of its successes and of those timeouts; 0 if there were none.

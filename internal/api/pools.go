@@ -140,6 +140,8 @@ func poolProblemToWire(p *dispatch.PoolProblem) *pb.PoolProblem {
 		to.TookAlone, to.TookLately = durationpb.New(w.Alone), durationpb.New(w.Lately)
 	case dispatch.ReachedMaxWait:
 		to.MaxWait = durationpb.New(w.MaxWait)
+	case dispatch.Unserved:
+		to.Paused = w.Paused
 	case dispatch.WorkerFailing:
 		to.WorkerId = w.WorkerID
 	}

@@ -16,6 +16,7 @@ import (
 // describeRun sets what a record says about its task's part in a run.
 func describeRun(to *pb.Task, r *task.Record) {
 	to.HasSaves, to.StepBackoff = r.HasSaves, r.InStepBackoff()
+	to.Submitted = r.Durable != nil && r.Durable.Submitted
 	if p := r.Parent(); p != nil {
 		to.ParentId, to.ChildName, to.Detached = p.ID, p.Name, p.Detached
 		to.CleanUp = p.CleanUp

@@ -1065,8 +1065,8 @@ type WorkerFigures struct {
 	// The recent attempts that have ended at this worker, and their share of all, from 0 to 1.
 	Tasks int64   `protobuf:"varint,2,opt,name=tasks,proto3" json:"tasks,omitempty"`
 	Share float64 `protobuf:"fixed64,3,opt,name=share,proto3" json:"share,omitempty"`
-	// Those of them that count against the worker: errors, and timeouts that a healthy worker would
-	// not have had. A failure with a reason of the handler's own is no error.
+	// Those of them that were errors, requests for a retry, or timeouts that a healthy worker would not
+	// have had. A final failure with a reason of the handler's own is no error.
 	Errors int64 `protobuf:"varint,4,opt,name=errors,proto3" json:"errors,omitempty"`
 	// The mean time of its successes and of those timeouts; absent if there were none.
 	RunTime *durationpb.Duration `protobuf:"bytes,5,opt,name=run_time,json=runTime,proto3" json:"run_time,omitempty"`
@@ -1680,6 +1680,7 @@ type PoolProblem struct {
 	//	"max_wait": calls reach the function's `max_wait`.
 	//	"function_failing": tasks keep failing, and no worker succeeds.
 	//	"worker_failing": see Worker.failing_functions.
+	//	"unserved": calls are lost because the function is paused, or has no worker.
 	//	"timeouts": over a fifth of the calls time out, and none of the above explains that.
 	Kind     string `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
 	Function string `protobuf:"bytes,2,opt,name=function,proto3" json:"function,omitempty"`
@@ -1704,6 +1705,8 @@ type PoolProblem struct {
 	LimitsInFile bool `protobuf:"varint,13,opt,name=limits_in_file,json=limitsInFile,proto3" json:"limits_in_file,omitempty"`
 	// For "worker_failing" and "function_failing"; absent if it is no longer kept.
 	LastError *RecentError `protobuf:"bytes,14,opt,name=last_error,json=lastError,proto3" json:"last_error,omitempty"`
+	// For "unserved": the function is paused.
+	Paused bool `protobuf:"varint,15,opt,name=paused,proto3" json:"paused,omitempty"`
 	// With `cluster`: the balancer that has seen it.
 	Node          string `protobuf:"bytes,20,opt,name=node,proto3" json:"node,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1836,6 +1839,13 @@ func (x *PoolProblem) GetLastError() *RecentError {
 		return x.LastError
 	}
 	return nil
+}
+
+func (x *PoolProblem) GetPaused() bool {
+	if x != nil {
+		return x.Paused
+	}
+	return false
 }
 
 func (x *PoolProblem) GetNode() string {
@@ -5376,7 +5386,7 @@ const file_reparto_v1_admin_proto_rawDesc = "" +
 	"\x18ListPoolProblemsResponse\x123\n" +
 	"\bproblems\x18\x01 \x03(\v2\x17.reparto.v1.PoolProblemR\bproblems\x12\x1c\n" +
 	"\ttruncated\x18\x02 \x01(\bR\ttruncated\x120\n" +
-	"\bcoverage\x18\x14 \x01(\v2\x14.reparto.v1.CoverageR\bcoverage\"\xb3\x04\n" +
+	"\bcoverage\x18\x14 \x01(\v2\x14.reparto.v1.CoverageR\bcoverage\"\xcb\x04\n" +
 	"\vPoolProblem\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x1a\n" +
 	"\bfunction\x18\x02 \x01(\tR\bfunction\x12\x1b\n" +
@@ -5395,7 +5405,8 @@ const file_reparto_v1_admin_proto_rawDesc = "" +
 	"\bmax_wait\x18\f \x01(\v2\x19.google.protobuf.DurationR\amaxWait\x12$\n" +
 	"\x0elimits_in_file\x18\r \x01(\bR\flimitsInFile\x126\n" +
 	"\n" +
-	"last_error\x18\x0e \x01(\v2\x17.reparto.v1.RecentErrorR\tlastError\x12\x12\n" +
+	"last_error\x18\x0e \x01(\v2\x17.reparto.v1.RecentErrorR\tlastError\x12\x16\n" +
+	"\x06paused\x18\x0f \x01(\bR\x06paused\x12\x12\n" +
 	"\x04node\x18\x14 \x01(\tR\x04node\"\x88\x02\n" +
 	"\aRunning\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12\x1a\n" +

@@ -2743,7 +2743,9 @@ type Task struct {
 	UniqueUntilStart bool   `protobuf:"varint,67,opt,name=unique_until_start,json=uniqueUntilStart,proto3" json:"unique_until_start,omitempty"`
 	// It is SCHEDULED, and a step waits for its next try. The failure of its last attempt is SUSPENDED, with that `step`.
 	// Except for end users and in WatchTasks, that failure also has the message and the type of the step's error.
-	StepBackoff   bool `protobuf:"varint,70,opt,name=step_backoff,json=stepBackoff,proto3" json:"step_backoff,omitempty"`
+	StepBackoff bool `protobuf:"varint,70,opt,name=step_backoff,json=stepBackoff,proto3" json:"step_backoff,omitempty"`
+	// It is a call that the balancer has stored for a caller of Submit, because a limit of its function needs that.
+	Submitted     bool `protobuf:"varint,71,opt,name=submitted,proto3" json:"submitted,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3131,6 +3133,13 @@ func (x *Task) GetUniqueUntilStart() bool {
 func (x *Task) GetStepBackoff() bool {
 	if x != nil {
 		return x.StepBackoff
+	}
+	return false
+}
+
+func (x *Task) GetSubmitted() bool {
+	if x != nil {
+		return x.Submitted
 	}
 	return false
 }
@@ -7302,7 +7311,7 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\aordered\x18\n" +
 	" \x01(\bR\aordered\x12\x1d\n" +
 	"\n" +
-	"send_apart\x18\v \x01(\bR\tsendApart\"\x94\x11\n" +
+	"send_apart\x18\v \x01(\bR\tsendApart\"\xb2\x11\n" +
 	"\x04Task\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12\x1a\n" +
 	"\bfunction\x18\x02 \x01(\tR\bfunction\x12+\n" +
@@ -7363,7 +7372,8 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\x10begin_again_time\x18A \x01(\v2\x1a.google.protobuf.TimestampR\x0ebeginAgainTime\x12\x16\n" +
 	"\x06unique\x18B \x01(\tR\x06unique\x12,\n" +
 	"\x12unique_until_start\x18C \x01(\bR\x10uniqueUntilStart\x12!\n" +
-	"\fstep_backoff\x18F \x01(\bR\vstepBackoff\x1a;\n" +
+	"\fstep_backoff\x18F \x01(\bR\vstepBackoff\x12\x1c\n" +
+	"\tsubmitted\x18G \x01(\bR\tsubmitted\x1a;\n" +
 	"\rMetadataEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xd6\x01\n" +

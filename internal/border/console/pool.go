@@ -139,8 +139,9 @@ func (lc locale) recentError(e *pb.RecentError) recentError {
 	if e == nil {
 		return recentError{}
 	}
+	message := strings.TrimPrefix(e.GetMessage(), e.GetErrorType()+": ") // Python's repeat the type
 	return recentError{
-		Cause: cause(e.GetReason(), e.GetErrorType()), Message: short(e.GetMessage(), 200), Worker: e.GetWorkerId(),
+		Cause: cause(e.GetReason(), e.GetErrorType()), Message: short(message, 200), Worker: e.GetWorkerId(),
 		Ago: fmt.Sprintf(lc.T["Ago"], lc.wholeSeconds(e.GetAgo())),
 	}
 }

@@ -16,7 +16,7 @@ import (
 func seconds(n time.Duration) *durationpb.Duration { return durationpb.New(n * time.Second) }
 
 func TestFunction_PoolInTrouble_ShowsCallsWorkersAndErrors(t *testing.T) {
-	lost := &pb.RecentError{Reason: "HANDLER_ERROR", ErrorType: "OSError", Message: "<b>no device</b>", WorkerId: "gpu-4", Ago: seconds(3)}
+	lost := &pb.RecentError{Reason: "HANDLER_ERROR", ErrorType: "OSError", Message: "OSError: <b>no device</b>", WorkerId: "gpu-4", Ago: seconds(3)}
 	worker := func(id string, figures *pb.WorkerFigures) *pb.Worker {
 		return &pb.Worker{WorkerId: id, Node: "b", Slots: 4, FreeSlots: 1, HeldSlots: 1, Recent: []*pb.WorkerFigures{figures}}
 	}
@@ -56,7 +56,7 @@ func TestFunction_PoolInTrouble_ShowsCallsWorkersAndErrors(t *testing.T) {
 func TestProblems_OfPools_SayWhatIsWrongAndWhatCuresIt(t *testing.T) {
 	c := (&canned{answers: []proto.Message{
 		&pb.ListFunctionsResponse{
-			Functions: []*pb.Function{{Name: "ocr"}}, Coverage: &pb.Coverage{Node: "a", Nodes: []string{"a", "b", "old"}},
+			Functions: []*pb.Function{{Name: "ocr"}, {Name: "queued", Queued: 3}}, Coverage: &pb.Coverage{Node: "a", Nodes: []string{"a", "b", "old"}},
 		},
 		&pb.ListPoolProblemsResponse{Truncated: true, Coverage: &pb.Coverage{OutdatedNodes: []string{"old"}}, Problems: []*pb.PoolProblem{
 			{Kind: "overloaded", Function: "ocr", Node: "b", Waited: seconds(5), CallerHungUp: true, Command: "reparto cure"},
@@ -67,6 +67,9 @@ func TestProblems_OfPools_SayWhatIsWrongAndWhatCuresIt(t *testing.T) {
 			{Kind: "max_wait", Function: "tts", Node: "a", MaxWait: seconds(6)},
 			{Kind: "function_failing", Function: "rank", Node: "a", LastError: &pb.RecentError{Reason: "PANIC", Message: "nil map", Ago: seconds(2)}},
 			{Kind: "worker_failing", Function: "ocr", Node: "a", WorkerId: "gpu-4", Command: "reparto drain gpu-4"},
+			{Kind: "function_failing", Function: "chat", Node: "a", LastError: &pb.RecentError{Reason: "ATTEMPT_TIMEOUT"}},
+			{Kind: "unserved", Function: "off", Node: "a", Paused: true, Command: "reparto resume off"},
+			{Kind: "unserved", Function: "queued", Node: "a"},
 			{Kind: "timeouts", Function: "asr", Node: "a"},
 			{Kind: "of_a_later_version", Function: "new", Node: "b", Problem: "it is odd", Remedy: "look"},
 		}},
@@ -76,6 +79,8 @@ func TestProblems_OfPools_SayWhatIsWrongAndWhatCuresIt(t *testing.T) {
 		"w has 512; a call takes 2 s at an idle worker, and now 14 s", "max-running: N balance: least-busy max-wait: 6s Set that in the file",
 		"tts at a: calls reach the max-wait of 6 s", "rank at a is failing", "Last error, 2 s ago : PANIC nil map",
 		"gpu-4 at a is failing: five or more tasks of ocr", "reparto drain gpu-4", "asr at a: over a fifth", "new at b: it is odd: look",
+		"since. Check what the handler waits for", "off at a is paused, so its calls are lost. Resume it: reparto resume off",
+		"No worker offers queued. Tasks that wait: 3.", "!queued at a",
 		"Pools of workers: too many to check all.", "Not fully checked: old.", "!No problems")
 	shows(t, load(t, c, "function?name=ocr"), overload, "reparto drain gpu-4", "!embed", "!rank")
 }

@@ -62,6 +62,14 @@ func TestProblems_StoredFailures_AreCountedByFunctionForAnHour(t *testing.T) {
 	}
 }
 
+func TestProblems_StoredCallHasFailed_IsNone(t *testing.T) {
+	store, call := memory.New(), ended("a", "sum", task.Failed, time.Second)
+	call.Record.Durable.Submitted = true
+	storetest.Write(t, store, call)
+	_, _, page := open(t, store, nil).get("")
+	shows(t, page, "No problems found.", "0 kept")
+}
+
 func TestProblems_NothingIsWrong_SaysSo(t *testing.T) {
 	_, _, page := open(t, memory.New(), nil).get("")
 	shows(t, page, "No problems found.", "Failed in the last hour 0 0 kept")

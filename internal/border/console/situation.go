@@ -109,10 +109,10 @@ func (s *situation) failedInLastHour() (named, others int64) {
 }
 
 // failedFigure returns the figure of the tasks of a function, or of all for "", that have failed in the last hour.
-// others is how many of them were no calls, or are in the store.
+// others is how many of them were no calls.
 func (lc locale) failedFigure(s *situation, function string, others int64) figure {
 	t := s.tallies[function]
-	all := max(others, max(t.withoutCalls().Failed, 0)+t.Calls.WithError)
+	all := others + t.Calls.WithError
 	f := figure{Key: "failed", Name: lc.T["FailedInLastHour"], Value: lc.bound(all, s.Failed.Err == nil), Bad: others > 0}
 	if t.Calls.WithError > 0 {
 		f.Note = fmt.Sprintf(lc.T["CallsAmongThem"], lc.number(t.Calls.WithError))

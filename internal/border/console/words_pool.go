@@ -61,21 +61,32 @@ var poolWords = map[string]text{
 		"%s está sobrecargada: sus llamadas esperan en trabajadores con demasiadas plazas. %s tiene %s; una llamada tarda %s en uno libre, y ahora %s.",
 	},
 	"CureTooManySlots": {
-		"Set each worker's slots to what it really runs at once. Until then, keep the calls at the balancer, with their total for N:",
-		"Dé a cada trabajador tantas plazas como ejecuta a la vez. Hasta entonces, retenga las llamadas en el balanceador, con su total como N:",
+		"Set each worker's slots to what it really runs at once. Until then, limit the function. For N, put how many calls all its workers can run at once:",
+		"Dé a cada trabajador tantas plazas como ejecuta a la vez. Hasta entonces, limite la función. N es cuántas llamadas ejecutan a la vez todos juntos:",
 	},
 	"SetInFile": {
 		"Set that in the file of --functions, which has this function's limits.",
 		"Fíjelo en el archivo de --functions, que tiene los límites de esta función.",
 	},
 	"ReachesMaxWait": {
-		"%s: calls reach the max-wait of %s, and end unstarted. If this lasts, the function is overloaded: add workers, or raise the limit that the calls wait for.",
-		"%s: hay llamadas que alcanzan el max-wait de %s, y terminan sin empezar. Si dura, hay sobrecarga: añada trabajadores, o suba el límite que las retiene.",
+		"%s: calls reach the max-wait of %s, and end unstarted. If this lasts, the function is overloaded: add workers, raise the limit that the calls wait for, or move long jobs to other workers.",
+		"%s: hay llamadas que alcanzan el max-wait de %s, y terminan sin empezar. Si dura, hay sobrecarga: añada trabajadores, suba el límite que las retiene, o lleve los trabajos largos a otros.",
 	},
 	"FunctionFails": {
-		"%s is failing: five tasks in a row have failed, and no worker has succeeded since. Check the handler, the services that it uses, and the payloads.",
-		"%s está fallando: cinco tareas seguidas, y ningún trabajador ha acertado después. Revise el código, los servicios que usa, y los datos.",
+		"%s is failing: five tasks in a row have failed, and no worker has succeeded since.",
+		"%s está fallando: cinco tareas seguidas, y ningún trabajador ha acertado después.",
 	},
+	"CheckHandler": {
+		"Check the handler, the services that it uses, and the payloads.", "Revise el código, los servicios que usa, y los datos.",
+	},
+	"CheckTimeouts": {
+		"Check what the handler waits for, and whether the timeout and the attempt timeout are long enough.",
+		"Revise a qué espera el código, y si el plazo de la llamada y el de cada intento son suficientes.",
+	},
+	"LosesCallsWithoutWorker": {
+		"No worker offers %s, so its calls are lost. Start one.", "Ningún trabajador ofrece %s, y sus llamadas se pierden. Arranque uno.",
+	},
+	"LosesCallsInPause": {"%s is paused, so its calls are lost. Resume it:", "%s está en pausa, y sus llamadas se pierden. Reanúdela:"},
 	"KeepsFailing": {
 		"%s is failing: five or more tasks of %s in a row, while other workers succeed. See its log, and repair or drain it:",
 		"%s está fallando: cinco o más tareas seguidas de %s, mientras otros funcionan. Revise su registro, y repárelo o retírelo:",

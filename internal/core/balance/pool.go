@@ -67,13 +67,15 @@ func (p *Pools) CallErrors(now time.Time, function string) []measure.ErrorGroup 
 	return p.callErrors.Of(now, measure.Subject{Function: function})
 }
 
-// attemptEnded counts an attempt at a worker of this balancer. isError says that it counts against the worker.
-func (p *Pools) attemptEnded(now time.Time, o *offer, end *attemptEnd, isError bool) {
+// attemptEnded counts an attempt at a worker of this balancer. isBlamed says that it counts against the worker.
+func (p *Pools) attemptEnded(now time.Time, o *offer, end *attemptEnd, isBlamed bool) {
 	attempt := measure.Work{Attempts: 1}
-	if end.verdict == succeeded || isError && end.verdict != erred { // an error says nothing of the worker's speed
+	if end.verdict == succeeded || isBlamed && end.verdict != erred { // an error says nothing of the worker's speed
 		attempt.Timed, attempt.Ran = 1, end.ran
 	}
-	if isError {
+	// A retry after a given delay blames no worker. But it is no bad input either, so one that always asks stands out.
+	asksForRetry := end.verdict == rejected && end.failure.Retry
+	if isBlamed || asksForRetry {
 		attempt.Errors = 1
 		o.record.hasErred = true
 		p.workerErrors.Add(now, subjectOf(end.session, o), end.asError())

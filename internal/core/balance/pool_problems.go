@@ -15,20 +15,22 @@ import (
 // ProblemKind names a state of a function's pool that costs calls. The names are part of the API and of the metrics.
 type ProblemKind string
 
-// The kinds of problems. All but ProblemTimeouts have a Warning in the log.
+// The kinds of problems. All but the last two have a Warning in the log.
 const (
 	ProblemOverloaded      ProblemKind = "overloaded"
 	ProblemTooManySlots    ProblemKind = "too_many_slots"
 	ProblemMaxWait         ProblemKind = "max_wait"
 	ProblemFunctionFailing ProblemKind = "function_failing"
 	ProblemWorkerFailing   ProblemKind = "worker_failing"
+	ProblemUnserved        ProblemKind = "unserved" // see Unserved
 	ProblemTimeouts        ProblemKind = "timeouts" // many calls time out, and no other problem explains that
 )
 
 // ProblemKinds returns all kinds, in the order in which problems are listed.
 func ProblemKinds() []ProblemKind {
 	return []ProblemKind{
-		ProblemOverloaded, ProblemTooManySlots, ProblemMaxWait, ProblemFunctionFailing, ProblemWorkerFailing, ProblemTimeouts,
+		ProblemOverloaded, ProblemTooManySlots, ProblemMaxWait, ProblemFunctionFailing, ProblemWorkerFailing,
+		ProblemUnserved, ProblemTimeouts,
 	}
 }
 
@@ -36,8 +38,7 @@ func ProblemKinds() []ProblemKind {
 type Problem struct {
 	Kind     ProblemKind
 	Function string
-	// Warning has the details: an Overloaded, TooManySlots, ReachedMaxWait, FunctionFailing or WorkerFailing. It is
-	// nil for ProblemTimeouts.
+	// Warning has the details. It is nil for ProblemTimeouts.
 	Warning Warning
 	// LastError is that of a failing worker or function; nil if it is no longer kept.
 	LastError *RecentError
@@ -143,13 +144,20 @@ func (p *Pools) problemsOf(now time.Time, f *function) (all []Problem) {
 	add := func(kind ProblemKind, w Warning) {
 		all = append(all, Problem{Kind: kind, Function: f.name, Warning: w})
 	}
+	reachesMaxWait := t.maxWait.isOn(now) && f.maxWait() > 0
+	if f.paused || f.ring.Active() == 0 { // that explains any lost call
+		if reachesMaxWait || t.hasTimeouts(now) {
+			add(ProblemUnserved, Unserved{Function: f.name, Paused: f.paused})
+		}
+		return append(all, p.failingOf(now, f)...)
+	}
 	if f.isOverloaded(now) {
 		add(ProblemOverloaded, t.overload)
 	}
 	if t.tooManySlots.isOn(now) && f.running > busyWorker {
 		add(ProblemTooManySlots, t.slots)
 	}
-	if t.maxWait.isOn(now) && f.maxWait() > 0 {
+	if reachesMaxWait {
 		add(ProblemMaxWait, reachedMaxWaitOf(f))
 	}
 	all = append(all, p.failingOf(now, f)...)
@@ -162,9 +170,8 @@ func (p *Pools) problemsOf(now time.Time, f *function) (all []Problem) {
 // isOverloaded reports whether an overload has cost calls lately, and nothing shows that it is over.
 func (f *function) isOverloaded(now time.Time) bool {
 	t := &f.pool.troubles
-	isServed := !f.paused && f.ring.Active() > 0 // otherwise its queue is long for another reason
 	isCured := f.maxWait() > 0 && f.maxWait() <= t.overload.MaxWait
-	if !t.overloaded.isOn(now) || !isServed || isCured {
+	if !t.overloaded.isOn(now) || isCured {
 		return false
 	}
 	return t.hasTimeouts(now) || f.queue.longestWait(now) > t.overload.Waited/4

@@ -131,6 +131,19 @@ func TestProblems_OverloadGetsItsCure_OnlyTheShedCallsAreShown(t *testing.T) {
 	}
 }
 
+func TestProblems_OverloadedFunctionIsPaused_OnlyThePauseIsShown(t *testing.T) {
+	p := badDay(1, callers{rate: 7, timeout: 8})
+	var shown []balance.Problem
+	p.prepare = func(r *poolRun) {
+		r.after(100, func() { r.s.Pause(r.time(), "f", true) })
+		r.after(105, func() { shown, _ = r.s.Pools.Problems(r.time(), 10) })
+	}
+	p.run(t, 1)
+	if len(shown) != 1 || shown[0].Kind != balance.ProblemUnserved {
+		t.Errorf("got %+v", shown)
+	}
+}
+
 func TestProblems_OneWorkerFails_NamesOnlyItWithItsError(t *testing.T) {
 	seen := troubledPool(1, callers{rate: 2.4}).with(broken(1)).watch(t, 1)
 	problems := seen[100].problems

@@ -244,6 +244,42 @@ func TestPools_OddWorkers_ComeFirstWhileTheyAreOdd(t *testing.T) {
 	}
 }
 
+func TestPools_OneWorkerAlwaysAsksForALaterRetry_StandsOutWithoutBlame(t *testing.T) {
+	d := newDesk(t, balance.Options{}, "a", "b")
+	d.serve(20, func(id string) (time.Duration, *task.Failure) {
+		if id == "b" {
+			return 0, &task.Failure{Reason: "HANDLER_ERROR", Retry: true, RetryAfter: time.Second}
+		}
+		return time.Second, nil
+	})
+	if got, want := d.table(2), "b errs 0.50 10 0s 0.0\na - 0.50 0 1s 1.0"; got != want {
+		t.Errorf("got\n%s\nwant\n%s", got, want)
+	}
+}
+
+func TestPools_CallsAreLostWithoutService_TheProblemNamesThatCause(t *testing.T) {
+	for _, maxWait := range []time.Duration{0, time.Second} {
+		for _, paused := range []bool{false, true} {
+			d := newDesk(t, balance.Options{}, "w")
+			d.s.LimitFunction(d.now, "f", task.FunctionLimits{MaxWait: maxWait})
+			if paused {
+				d.s.Pause(d.now, "f", true)
+			} else {
+				d.s.Drain(d.s.FindSession("w"))
+			}
+			for range 10 {
+				d.submit()
+			}
+			d.pass(cmp.Or(maxWait, time.Minute))
+			problems, _ := d.s.Pools.Problems(d.now, 10)
+			want := balance.Problem{Kind: balance.ProblemUnserved, Function: "f", Warning: balance.Unserved{Function: "f", Paused: paused}}
+			if !slices.Equal(problems, []balance.Problem{want}) {
+				t.Errorf("max-wait %v, paused %v: %+v", maxWait, paused, problems)
+			}
+		}
+	}
+}
+
 func TestPools_HandlerOutlivesItsCall_ItsWorkerIsStuckForThatFunction(t *testing.T) {
 	d := newDesk(t, balance.Options{}, "b", "a")
 	d.submit()

@@ -23,6 +23,7 @@ type (
 	Overloaded     = balance.Overloaded
 	TooManySlots   = balance.TooManySlots
 	ReachedMaxWait = balance.ReachedMaxWait
+	Unserved       = balance.Unserved
 	WorkerFailing  = balance.WorkerFailing
 )
 

@@ -50,6 +50,12 @@ func adviceFor(warning balance.Warning, inFile bool) Advice {
 		}
 	case balance.ReachedMaxWait:
 		return Advice{"calls have reached their function's max-wait, and were ended unstarted", maxWaitCure(w)}
+	case balance.Unserved:
+		trouble := "no worker offers the function, so its calls are lost"
+		if w.Paused {
+			trouble = "the function is paused, so its calls are lost"
+		}
+		return Advice{trouble, unservedCure(w.Function, w.Paused)}
 	case balance.FunctionFailing:
 		return Advice{
 			"function is failing: five tasks in a row ended with errors or timeouts",
@@ -86,13 +92,17 @@ func tooManySlotsCure(w balance.TooManySlots, inFile bool) string {
 }
 
 func maxWaitCure(w balance.ReachedMaxWait) string {
-	switch {
-	case w.Paused:
-		return "resume the function with " + shell.Command("resume", []string{w.Function})
-	case w.Workers == 0:
-		return "start a worker that offers the function"
+	if w.Paused || w.Workers == 0 {
+		return unservedCure(w.Function, w.Paused)
 	}
-	return "if this lasts, add workers, or raise the limit that the calls wait for"
+	return "if this lasts, add workers, or raise the limit that the calls wait for; also look for long tasks that hold the slots"
+}
+
+func unservedCure(function string, paused bool) string {
+	if paused {
+		return "resume the function with " + shell.Command("resume", []string{function})
+	}
+	return "start a worker that offers the function"
 }
 
 // settingLimits returns the command that sets some limits. If the file of --functions has the function's limits, the

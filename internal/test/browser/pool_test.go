@@ -40,10 +40,12 @@ func TestFunction_BrokenAndSlowWorker_StandOutAndTheCommandCures(t *testing.T) {
 	w.open("function?name=ocr")
 	w.wants("ocr-5", "round-robin")
 	b.callPool()
+	long := "ocr" + strings.Repeat("x", 125)
+	b.start("worker", "--balancer", b.grpc, "--id", long, "--drain-timeout", "1s", "--exec", "ocr=cat")
 	shown := `<script>document.title='owned'</script><img src=x onerror=alert(1)>`
-	w.wants("ocr-4 is failing", "reparto drain ocr-4", "× slower", "Calls in the last minute", "Recent errors of calls", shown)
+	w.wants("ocr-4 is failing", "reparto drain ocr-4", "× slower", "Calls in the last minute", "Recent errors of calls", shown, long)
 	order := must(w, chromedp.Evaluate[[]string](`[...document.querySelectorAll("#worker-figures th a")].map(a => a.innerText)`))
-	if want := []string{"ocr-4", "ocr-3", "ocr-1", "ocr-2", "ocr-5"}; !slices.Equal(order, want) {
+	if want := []string{"ocr-4", "ocr-3", "ocr-1", "ocr-2", "ocr-5", long}; !slices.Equal(order, want) {
 		t.Errorf("the open page has the workers %q, want %q", order, want)
 	}
 	if must(w, chromedp.Evaluate[bool](`!!document.querySelector("main img, main script")`)) {

@@ -49,7 +49,7 @@ type Survey struct {
 	Retried map[string]Retry
 }
 
-// Outcomes counts the stored tasks of one final state, except the children whose failures were handled.
+// Outcomes counts the stored tasks of one final state, except calls, and the children whose failures were handled.
 type Outcomes struct {
 	// Recent has those that ended within Window, by function. Err is set if some may be missing.
 	Recent map[string]*Group
@@ -153,7 +153,7 @@ func pages(read func(token string) (next string, err error)) (err error) {
 	return ErrTooMany
 }
 
-// outcomes counts the tasks of a listing that ended with err, except those that were handled.
+// outcomes counts the tasks of a listing that ended with err, except calls and those that were handled.
 func (e ended) outcomes(listed []*pb.Task, err error, since time.Time) Outcomes {
 	o := Outcomes{Recent: map[string]*Group{}, KeptAll: err == nil, Err: err}
 	for _, t := range listed {
@@ -161,7 +161,7 @@ func (e ended) outcomes(listed []*pb.Task, err error, since time.Time) Outcomes 
 		if old {
 			o.Err = nil
 		}
-		if e.handled(t) {
+		if e.handled(t) || t.GetSubmitted() {
 			continue
 		}
 		if !AnsweredFor(t) {

@@ -450,6 +450,7 @@ function readTask(r: Reader, end: number): task.Task {
     unique: "",
     uniqueUntilStart: false,
     stepBackoff: false,
+    submitted: false,
   };
   while (r.isBefore(end)) {
     const tag = r.uint32();
@@ -505,6 +506,7 @@ function readTask(r: Reader, end: number): task.Task {
       case 530: m.unique = r.string(); break;
       case 536: m.uniqueUntilStart = r.bool(); break;
       case 560: m.stepBackoff = r.bool(); break;
+      case 568: m.submitted = r.bool(); break;
       default: r.skip(tag);
     }
   }

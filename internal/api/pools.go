@@ -132,18 +132,20 @@ func poolProblemToWire(p *dispatch.PoolProblem) *pb.PoolProblem {
 		Kind: string(p.Kind), Function: p.Function, Problem: p.Trouble, Remedy: p.Remedy, Command: p.Command(),
 		LimitsInFile: p.LimitsInFile, LastError: recentErrorToWire(p.LastError),
 	}
-	switch w := p.Warning.(type) {
-	case dispatch.Overloaded:
+	switch {
+	case p.Overloaded != nil:
+		w := p.Overloaded
 		to.Waited, to.CallerHungUp, to.MaxWait = durationpb.New(w.Waited), w.HungUp, durationpb.New(w.MaxWait)
-	case dispatch.TooManySlots:
+	case p.TooManySlots != nil:
+		w := p.TooManySlots
 		to.WorkerId, to.Slots, to.MaxWait = w.WorkerID, int32(w.Slots), durationpb.New(w.MaxWait)
 		to.TookAlone, to.TookLately = durationpb.New(w.Alone), durationpb.New(w.Lately)
-	case dispatch.ReachedMaxWait:
-		to.MaxWait = durationpb.New(w.MaxWait)
-	case dispatch.Unserved:
-		to.Paused = w.Paused
-	case dispatch.WorkerFailing:
-		to.WorkerId = w.WorkerID
+	case p.Unserved != nil:
+		to.Paused = p.Unserved.Paused
+	case p.ReachedMaxWait != nil:
+		to.MaxWait = durationpb.New(p.ReachedMaxWait.MaxWait)
+	case p.WorkerFailing != nil:
+		to.WorkerId = p.WorkerFailing.WorkerID
 	}
 	return to
 }

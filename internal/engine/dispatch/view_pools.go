@@ -77,10 +77,37 @@ func (d *Dispatcher) Pool(function string, limit int) (p Pool) {
 
 // PoolProblem is something that is wrong with a function's pool now, with the words that the log has for it.
 type PoolProblem struct {
-	balance.Problem
+	Kind     ProblemKind
+	Function string
 	Advice
+	// LastError is that of a failing worker or function; nil if it is no longer kept.
+	LastError *RecentError
 	// LimitsInFile says that no command can change the function's limits.
 	LimitsInFile bool
+
+	// At most one of these has the details, as Kind says.
+	Overloaded     *Overloaded
+	TooManySlots   *TooManySlots
+	ReachedMaxWait *ReachedMaxWait
+	Unserved       *Unserved
+	WorkerFailing  *WorkerFailing
+}
+
+// describe sets the advice and the details.
+func (p *PoolProblem) describe(warning balance.Warning) {
+	p.Advice = adviceFor(warning, p.LimitsInFile)
+	switch w := warning.(type) {
+	case Overloaded:
+		p.Overloaded = &w
+	case TooManySlots:
+		p.TooManySlots = &w
+	case ReachedMaxWait:
+		p.ReachedMaxWait = &w
+	case Unserved:
+		p.Unserved = &w
+	case WorkerFailing:
+		p.WorkerFailing = &w
+	}
 }
 
 // maxProblemsOfAKind limits the result of PoolProblems, and so the series of metrics.
@@ -92,11 +119,11 @@ func (d *Dispatcher) PoolProblems() (all []PoolProblem, more bool) {
 	problems, more := d.state.Pools.Problems(d.now(), maxProblemsOfAKind)
 	for _, p := range problems {
 		_, inFile := d.limits.file[p.Function]
-		all = append(all, PoolProblem{Problem: p, LimitsInFile: inFile})
+		all = append(all, PoolProblem{Kind: p.Kind, Function: p.Function, LastError: p.LastError, LimitsInFile: inFile})
 	}
 	d.mu.Unlock()
 	for i := range all {
-		all[i].Advice = adviceFor(all[i].Warning, all[i].LimitsInFile)
+		all[i].describe(problems[i].Warning)
 	}
 	return all, more
 }

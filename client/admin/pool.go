@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"strings"
 	"time"
 
 	pb "reparto/gen/reparto/v1"
@@ -49,15 +50,15 @@ type Concern string
 
 // The concerns, from the least to the worst.
 const (
-	NoConcern Concern = "CONCERN_UNSPECIFIED"
+	NoConcern Concern = ""
 	// ConcernSlow says that its tasks take at least 2.5 times as long as those of the median worker.
-	ConcernSlow Concern = "CONCERN_SLOW"
+	ConcernSlow Concern = "SLOW"
 	// ConcernErrors says that it has a far larger share of errors than the median worker.
-	ConcernErrors Concern = "CONCERN_ERRORS"
+	ConcernErrors Concern = "ERRORS"
 	// ConcernStuck says that a handler of the function holds a slot after its attempt has ended.
-	ConcernStuck Concern = "CONCERN_STUCK"
+	ConcernStuck Concern = "STUCK"
 	// ConcernFailing says that the function is among Worker.Failing.
-	ConcernFailing Concern = "CONCERN_FAILING"
+	ConcernFailing Concern = "FAILING"
 )
 
 // RecentError is an error that the balancer keeps in memory. Each text has at most 256 bytes.
@@ -80,7 +81,7 @@ func callRatesOf(r *pb.CallRates) CallRates {
 func workerFiguresOf(w *pb.WorkerFigures) WorkerFigures {
 	to := WorkerFigures{
 		Function: w.GetFunction(), Tasks: w.GetTasks(), Share: w.GetShare(), Errors: w.GetErrors(),
-		RunTime: w.GetRunTime().AsDuration(), TimesMedian: w.GetTimesMedian(), Concern: Concern(w.GetConcern().String()),
+		RunTime: w.GetRunTime().AsDuration(), TimesMedian: w.GetTimesMedian(), Concern: concernOf(w.GetConcern()),
 	}
 	if e := w.GetLastError(); e != nil {
 		to.LastError = &RecentError{
@@ -89,4 +90,11 @@ func workerFiguresOf(w *pb.WorkerFigures) WorkerFigures {
 		}
 	}
 	return to
+}
+
+func concernOf(c pb.Concern) Concern {
+	if c == pb.Concern_CONCERN_UNSPECIFIED {
+		return NoConcern
+	}
+	return Concern(strings.TrimPrefix(c.String(), "CONCERN_"))
 }

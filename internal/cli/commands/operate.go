@@ -57,30 +57,41 @@ func (c *caller) workers(ctx context.Context, function string) error {
 		if err != nil {
 			return err
 		}
-		cells := []string{
-			display.Clean(w.ID), dashboard.PeerAddress(w.Address), dashboard.WorkerState(w), fmt.Sprintf("%d/%d", w.FreeSlots, w.Slots),
-			strconv.FormatInt(w.Done, 10), strconv.FormatInt(w.Failed, 10),
-			display.Span(w.Connected), display.Span(w.LastHeard), c.short(strings.Join(w.Functions, ","), 60),
-		}
-		cells = append(cells, c.workerFigures(w)...)
-		if c.cluster {
-			cells = slices.Insert(cells, 1, cmp.Or(display.Clean(w.Node), "-"))
-		}
-		rows = append(rows, cells)
+		rows = append(rows, c.workerRow(w))
 	}
 	defer c.noteScope(v.Coverage())
 	if c.asJSON() {
 		return nil
 	}
-	columns := []display.Column{
-		{Head: "WORKER", Least: 15}, {Head: "ADDRESS", Least: 15, Rank: 2}, {Head: "STATE"}, {Head: "FREE"}, {Head: "DONE"},
-		{Head: "FAILED"}, {Head: "CONNECTED", Rank: 1}, {Head: "HEARD"}, {Head: "FUNCTIONS", Least: 12, Rank: 3},
+	return c.table(c.workerColumns(), rows)
+}
+
+func (c *caller) workerRow(w admin.Worker) []string {
+	cells := []string{
+		display.Clean(w.ID), dashboard.PeerAddress(w.Address), dashboard.WorkerState(w), fmt.Sprintf("%d/%d", w.FreeSlots, w.Slots),
+		strconv.FormatInt(w.Done, 10), strconv.FormatInt(w.Failed, 10),
+		display.Span(w.Connected), display.Span(w.LastHeard), c.short(strings.Join(w.Functions, ","), 60),
 	}
-	columns = append(columns, workerFiguresColumns...)
+	cells = append(cells, c.workerFigures(w)...)
+	if c.cluster {
+		cells = slices.Insert(cells, 1, cmp.Or(display.Clean(w.Node), "-"))
+	}
+	return cells
+}
+
+// workerColumns returns the columns of workerRow. Their ranks follow those of workerFiguresColumns.
+func (c *caller) workerColumns() []display.Column {
+	columns := []display.Column{
+		{Head: "WORKER", Least: max(15, c.width/2)}, // the IDs of a pool often differ only at their ends
+		{Head: "ADDRESS", Least: 15, Rank: 3}, {Head: "STATE"}, {Head: "FREE"},
+		{Head: "DONE", Rank: 5}, {Head: "FAILED", Rank: 5}, {Head: "CONNECTED", Rank: 7}, {Head: "HEARD", Rank: 6},
+		{Head: "FUNCTIONS", Least: 12, Rank: 8},
+	}
+	columns = append(columns, workerFiguresColumns(c.width)...)
 	if c.cluster {
 		columns = dashboard.WithBalancer(columns)
 	}
-	return c.table(columns, rows)
+	return columns
 }
 
 func newFunctions() *cobra.Command {

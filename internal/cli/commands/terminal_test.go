@@ -39,7 +39,12 @@ func openTerminal(t *testing.T, columns, rows uint16) (keyboard, terminal *os.Fi
 // inTerminal runs a command line in a terminal with 80 columns and returns what it shows.
 func inTerminal(t *testing.T, args ...string) string {
 	t.Helper()
-	_, terminal, screen := openTerminal(t, 80, 24)
+	return inTerminalOf(t, 80, args...)
+}
+
+func inTerminalOf(t *testing.T, columns uint16, args ...string) string {
+	t.Helper()
+	_, terminal, screen := openTerminal(t, columns, 24)
 	var errs bytes.Buffer
 	if code := Run(t.Context(), args, strings.NewReader(""), terminal, &errs); code != cli.OK {
 		t.Errorf("client %s: exit code %d, %s", strings.Join(args, " "), code, &errs)

@@ -164,6 +164,59 @@ groups:
           summary: Some metrics of {{ $labels.instance }} can't be served
           description: The others are. The log has lines "metrics are incomplete" with the series. It is a bug of the balancer; please report it.
 
+  # A problem outlasts its cause by up to a minute, or by the time that its calls have waited. So these alerts wait
+  # for two minutes or more, and a burst of errors or a deploy raises none.
+  - name: reparto-pools
+    rules:
+      - alert: RepartoOverloaded
+        expr: reparto_pool_problems{kind="overloaded"} > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: Calls of {{ $labels.function }} start too late for their callers
+          description: Add workers, or set max-wait so that late calls end early and the others succeed. reparto doctor prints the command with a suitable value.
+
+      - alert: RepartoTooManySlots
+        expr: reparto_pool_problems{kind="too_many_slots"} > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: Calls of {{ $labels.function }} time out inside workers that have too many slots
+          description: Set each worker's slots to what it really runs at once, or keep the calls at the balancer with max-running and max-wait. reparto doctor prints the command.
+
+      - alert: RepartoCallsReachMaxWait
+        expr: reparto_pool_problems{kind="max_wait"} > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Calls of {{ $labels.function }} reach its max-wait, and end unstarted
+          description: Add workers, resume the function if it is paused, or raise the limit that the calls wait for. reparto doctor says which.
+
+      - alert: RepartoCallsTimeOut
+        expr: reparto_pool_problems{kind="timeouts"} > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Over a fifth of the calls of {{ $labels.function }} time out
+          description: Look for slow or stuck workers with reparto workers --function NAME. If there are none, add workers, or give the calls a longer timeout.
+
+      - alert: RepartoFunctionFailing
+        expr: reparto_pool_problems{kind="function_failing"} > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: Tasks of {{ $labels.function }} keep failing, and no worker succeeds
+          description: reparto doctor prints the last error. Check the latest deploy of the handler, the services that it uses, and the payloads.
+
+      # One alert, also if several balancers see the worker fail.
+      - alert: RepartoWorkerFailing
+        expr: max by (job, worker_id, function) (reparto_worker_failing) > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: The worker {{ $labels.worker_id }} fails the tasks of {{ $labels.function }}, while others succeed
+          description: reparto workers shows its last error. Repair or stop it, for example with reparto drain WORKER.
+
   - name: reparto-outbox
     rules:
       - alert: RepartoOutboxLate

@@ -236,6 +236,87 @@ tests:
               summary: The schedule stuck is over five minutes late
               description: reparto schedule get shows the reason, such as a full queue or a limit of the function.
 
+  - name: each problem of a pool, from the second to the ninth minute
+    interval: 1m
+    input_series:
+      - {series: 'reparto_pool_problems{instance="a",function="chat",kind="overloaded"}', values: 0x1 1x7 0x3}
+      - {series: 'reparto_pool_problems{instance="a",function="embed",kind="too_many_slots"}', values: 0x1 1x7 0x3}
+      - {series: 'reparto_pool_problems{instance="a",function="search",kind="max_wait"}', values: 0x1 1x7 0x3}
+      - {series: 'reparto_pool_problems{instance="a",function="render",kind="timeouts"}', values: 0x1 1x7 0x3}
+      - {series: 'reparto_pool_problems{instance="a",function="charge",kind="function_failing"}', values: 0x1 1x7 0x3}
+      - {series: 'reparto_pool_problems{instance="a",function="resize",kind="worker_failing"}', values: 0x1 1x7 0x3}
+      - {series: 'reparto_worker_failing{job="reparto",instance="a",worker_id="w3",function="resize"}', values: _ _ 1x7 stale}
+      - {series: 'reparto_pool_problems{instance="b",function="resize",kind="worker_failing"}', values: 0x1 1x7 0x3}
+      - {series: 'reparto_worker_failing{job="reparto",instance="b",worker_id="w3",function="resize"}', values: _ _ 1x7 stale}
+    alert_rule_test:
+      - eval_time: 5m
+        alertname: RepartoOverloaded
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: a, function: chat, kind: overloaded}
+            exp_annotations:
+              summary: Calls of chat start too late for their callers
+              description: Add workers, or set max-wait so that late calls end early and the others succeed. reparto doctor prints the command with a suitable value.
+      - eval_time: 5m
+        alertname: RepartoTooManySlots
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: a, function: embed, kind: too_many_slots}
+            exp_annotations:
+              summary: Calls of embed time out inside workers that have too many slots
+              description: Set each worker's slots to what it really runs at once, or keep the calls at the balancer with max-running and max-wait. reparto doctor prints the command.
+      - eval_time: 8m
+        alertname: RepartoCallsReachMaxWait
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: a, function: search, kind: max_wait}
+            exp_annotations:
+              summary: Calls of search reach its max-wait, and end unstarted
+              description: Add workers, resume the function if it is paused, or raise the limit that the calls wait for. reparto doctor says which.
+      - eval_time: 8m
+        alertname: RepartoCallsTimeOut
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: a, function: render, kind: timeouts}
+            exp_annotations:
+              summary: Over a fifth of the calls of render time out
+              description: Look for slow or stuck workers with reparto workers --function NAME. If there are none, add workers, or give the calls a longer timeout.
+      - eval_time: 5m
+        alertname: RepartoFunctionFailing
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: a, function: charge, kind: function_failing}
+            exp_annotations:
+              summary: Tasks of charge keep failing, and no worker succeeds
+              description: reparto doctor prints the last error. Check the latest deploy of the handler, the services that it uses, and the payloads.
+      - eval_time: 5m
+        alertname: RepartoWorkerFailing
+        exp_alerts:
+          - exp_labels: {severity: warning, job: reparto, worker_id: w3, function: resize}
+            exp_annotations:
+              summary: The worker w3 fails the tasks of resize, while others succeed
+              description: reparto workers shows its last error. Repair or stop it, for example with reparto drain WORKER.
+    promql_expr_test:
+      - expr: count(ALERTS{alertstate="firing"})
+        eval_time: 8m
+        exp_samples: [{labels: '{}', value: 6}]
+      - expr: count(ALERTS) # the alerts end with their problems
+        eval_time: 11m
+
+  - name: a healthy pool, bad input and a rolling deploy raise no alert
+    interval: 15s
+    input_series:
+      - {series: 'reparto_pool_problems{instance="a",function="healthy",kind="overloaded"}', values: 0x80}
+      - {series: 'reparto_function_calls_total{instance="a",function="healthy",outcome="succeeded"}', values: 0+100x80}
+      # The handler rejects most calls. Twice, five payloads in a row make it raise an error.
+      - {series: 'reparto_function_calls_total{instance="a",function="input",outcome="rejected"}', values: 0+100x80}
+      - {series: 'reparto_pool_problems{instance="a",function="input",kind="function_failing"}', values: 0x3 1x4 0x3 1x4 0x62}
+      # Each new worker fails its first tasks, and calls wait for half a minute while one is missing.
+      - {series: 'reparto_worker_failing{instance="a",worker_id="w1",function="deployed"}', values: _x4 1x4 stale}
+      - {series: 'reparto_worker_failing{instance="a",worker_id="w2",function="deployed"}', values: _x8 1x4 stale}
+      - {series: 'reparto_worker_failing{instance="a",worker_id="w3",function="deployed"}', values: _x12 1x4 stale}
+      - {series: 'reparto_pool_problems{instance="a",function="deployed",kind="worker_failing"}', values: 0x3 1x12 0x63}
+      - {series: 'reparto_pool_problems{instance="a",function="deployed",kind="overloaded"}', values: 0x3 1x2 0 1x2 0 1x2 0x65}
+      - {series: 'reparto_pool_problems{instance="a",function="deployed",kind="max_wait"}', values: 0x3 1x12 0x63}
+    promql_expr_test:
+      - expr: count(count_over_time(ALERTS{alertstate="firing"}[20m]))
+        eval_time: 20m
+
   - name: the outbox is late, has refused rows, and then loses its relays
     interval: 1m
     input_series:

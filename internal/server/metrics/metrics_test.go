@@ -41,6 +41,8 @@ func (all) Measures() dispatch.Measures {
 	}
 }
 
+func (all) PoolProblems() ([]dispatch.PoolProblem, bool) { return nil, false }
+
 func (all) RefusalCounts() (calls, tasks map[api.Refused]uint64) {
 	some := map[api.Refused]uint64{{Reason: "QUEUE_FULL"}: 1}
 	return some, some

@@ -403,6 +403,14 @@ func (w *town) calls(theirs string) []row {
 			_, err := admin.ListKeys(ctx, &pb.ListKeysRequest{Function: "idle"})
 			return err
 		}},
+		{"AdminService.GetPool", func(ctx context.Context) error {
+			_, err := admin.GetPool(ctx, &pb.GetPoolRequest{Function: "idle"})
+			return err
+		}},
+		{"AdminService.ListPoolProblems", func(ctx context.Context) error {
+			_, err := admin.ListPoolProblems(ctx, &pb.ListPoolProblemsRequest{})
+			return err
+		}},
 		{"AdminService.PauseFunction", func(ctx context.Context) error {
 			_, err := admin.PauseFunction(ctx, &pb.PauseFunctionRequest{Function: "idle"})
 			return err

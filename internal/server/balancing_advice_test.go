@@ -19,6 +19,23 @@ import (
 	"reparto/worker"
 )
 
+// workOneAtATime connects four workers. Whatever its slots, each runs one call of 2 s at a time.
+func (b *linked) workOneAtATime(slots int) {
+	for i := range 4 {
+		device := make(chan struct{}, 1)
+		b.workAs(fmt.Sprint("w", i), func(ctx context.Context, _ worker.Task) ([]byte, error) {
+			select {
+			case device <- struct{}{}:
+			case <-ctx.Done():
+				return nil, ctx.Err()
+			}
+			time.Sleep(2 * time.Second)
+			<-device
+			return nil, nil
+		}, slots)
+	}
+}
+
 // overloadedDay offers twice the calls that four workers finish in five minutes. Each worker runs one call of 2 s at a
 // time, and the callers hang up after 15 s. It returns the successes, of about 600 possible ones, and the log.
 func overloadedDay(t *testing.T, slots int, l admin.FunctionLimits) (successes int, log string) {
@@ -26,19 +43,7 @@ func overloadedDay(t *testing.T, slots int, l admin.FunctionLimits) (successes i
 		var output testkit.Output
 		b := at.balancer("a", Options{Log: output.Logger(slog.LevelWarn)})
 		b.setLimits(l)
-		for i := range 4 {
-			device := make(chan struct{}, 1)
-			b.workAs(fmt.Sprint("w", i), func(ctx context.Context, _ worker.Task) ([]byte, error) {
-				select {
-				case device <- struct{}{}:
-				case <-ctx.Done():
-					return nil, ctx.Err()
-				}
-				time.Sleep(2 * time.Second)
-				<-device
-				return nil, nil
-			}, slots)
-		}
+		b.workOneAtATime(slots)
 		var callers sync.WaitGroup
 		var succeeded atomic.Int64
 		for range 1200 {

@@ -204,6 +204,11 @@ func (b *border) addLimits() {
 	}, func() *pb.GetFunctionLimitsRequest { return &pb.GetFunctionLimitsRequest{} })
 	unary(b, "ListKeys", func(r *pb.ListKeysRequest) (*pb.ListKeysResponse, error) { return h.admin.ListKeys(h.ctx, r) },
 		func() *pb.ListKeysRequest { return &pb.ListKeysRequest{Function: "f"} })
+	unary(b, "GetPool", func(r *pb.GetPoolRequest) (*pb.GetPoolResponse, error) { return h.admin.GetPool(h.ctx, r) },
+		func() *pb.GetPoolRequest { return &pb.GetPoolRequest{Function: "f"} })
+	unary(b, "ListPoolProblems", func(r *pb.ListPoolProblemsRequest) (*pb.ListPoolProblemsResponse, error) {
+		return h.admin.ListPoolProblems(h.ctx, r)
+	}, func() *pb.ListPoolProblemsRequest { return &pb.ListPoolProblemsRequest{} })
 }
 
 func (b *border) addPayloads() {

@@ -190,7 +190,15 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Calls of {{ $labels.function }} reach its max-wait, and end unstarted
-          description: Add workers, resume the function if it is paused, or raise the limit that the calls wait for. reparto doctor says which.
+          description: Add workers, or raise the limit that the calls wait for. Also look for long tasks that hold the slots.
+
+      - alert: RepartoCallsUnserved
+        expr: reparto_pool_problems{kind="unserved"} > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: Calls of {{ $labels.function }} are lost without reaching a worker
+          description: The function is paused, or no connected worker offers it. reparto doctor says which.
 
       - alert: RepartoCallsTimeOut
         expr: reparto_pool_problems{kind="timeouts"} > 0

@@ -242,6 +242,7 @@ tests:
       - {series: 'reparto_pool_problems{instance="a",function="chat",kind="overloaded"}', values: 0x1 1x7 0x3}
       - {series: 'reparto_pool_problems{instance="a",function="embed",kind="too_many_slots"}', values: 0x1 1x7 0x3}
       - {series: 'reparto_pool_problems{instance="a",function="search",kind="max_wait"}', values: 0x1 1x7 0x3}
+      - {series: 'reparto_pool_problems{instance="a",function="scan",kind="unserved"}', values: 0x1 1x7 0x3}
       - {series: 'reparto_pool_problems{instance="a",function="render",kind="timeouts"}', values: 0x1 1x7 0x3}
       - {series: 'reparto_pool_problems{instance="a",function="charge",kind="function_failing"}', values: 0x1 1x7 0x3}
       - {series: 'reparto_pool_problems{instance="a",function="resize",kind="worker_failing"}', values: 0x1 1x7 0x3}
@@ -269,7 +270,14 @@ tests:
           - exp_labels: {severity: warning, instance: a, function: search, kind: max_wait}
             exp_annotations:
               summary: Calls of search reach its max-wait, and end unstarted
-              description: Add workers, resume the function if it is paused, or raise the limit that the calls wait for. reparto doctor says which.
+              description: Add workers, or raise the limit that the calls wait for. Also look for long tasks that hold the slots.
+      - eval_time: 5m
+        alertname: RepartoCallsUnserved
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: a, function: scan, kind: unserved}
+            exp_annotations:
+              summary: Calls of scan are lost without reaching a worker
+              description: The function is paused, or no connected worker offers it. reparto doctor says which.
       - eval_time: 8m
         alertname: RepartoCallsTimeOut
         exp_alerts:

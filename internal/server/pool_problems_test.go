@@ -201,7 +201,7 @@ func TestPoolProblems_MaxWaitWhilePaused_IsCuredByItsCommand(t *testing.T) {
 		calls := b.callEvery(503 * time.Millisecond)
 		time.Sleep(time.Minute)
 
-		b.follow(b.wantProblems("max_wait")[0])
+		b.follow(b.wantProblems("unserved")[0])
 		time.Sleep(20 * time.Second)
 		b.wantProblems()
 		if succeeded, failed := calls.nextMinute(); succeeded < 118 || failed > 0 {

@@ -69,7 +69,7 @@ func (ep *episode) last(now time.Time, lasts time.Duration) {
 
 // poolTroubles holds the episodes of one function.
 type poolTroubles struct {
-	overloaded, tooManySlots, maxWait, timeouts episode
+	overloaded, tooManySlots, maxWait, unserved, timeouts episode
 
 	// The details of the first two, as last seen.
 	overload Overloaded
@@ -99,6 +99,12 @@ func (t *poolTroubles) attemptEnded(now time.Time, end *attemptEnd) {
 // callEnded counts the outcome of a call, which must still be in its last state.
 func (t *poolTroubles) callEnded(now time.Time, e *entry, outcome measure.CallOutcome) {
 	timedOut := outcome == measure.CallTimedOut
+	if e.fn.isUnserved() { // that explains the loss, and says nothing of the time after it
+		if e.state == task.Queued && (timedOut || outcome == measure.CallNotStarted) {
+			t.unserved.prolong(now, e)
+		}
+		return
+	}
 	if t.timeoutScore.add(timedOut) {
 		t.timeouts.prolong(now, e)
 	}
@@ -144,9 +150,8 @@ func (p *Pools) problemsOf(now time.Time, f *function) (all []Problem) {
 	add := func(kind ProblemKind, w Warning) {
 		all = append(all, Problem{Kind: kind, Function: f.name, Warning: w})
 	}
-	reachesMaxWait := t.maxWait.isOn(now) && f.maxWait() > 0
-	if f.paused || f.ring.Active() == 0 { // that explains any lost call
-		if reachesMaxWait || t.hasTimeouts(now) {
+	if f.isUnserved() {
+		if t.unserved.isOn(now) {
 			add(ProblemUnserved, Unserved{Function: f.name, Paused: f.paused})
 		}
 		return append(all, p.failingOf(now, f)...)
@@ -157,7 +162,7 @@ func (p *Pools) problemsOf(now time.Time, f *function) (all []Problem) {
 	if t.tooManySlots.isOn(now) && f.running > busyWorker {
 		add(ProblemTooManySlots, t.slots)
 	}
-	if reachesMaxWait {
+	if t.maxWait.isOn(now) && f.maxWait() > 0 {
 		add(ProblemMaxWait, reachedMaxWaitOf(f))
 	}
 	all = append(all, p.failingOf(now, f)...)
@@ -166,6 +171,8 @@ func (p *Pools) problemsOf(now time.Time, f *function) (all []Problem) {
 	}
 	return all
 }
+
+func (f *function) isUnserved() bool { return f.paused || f.ring.Active() == 0 }
 
 // isOverloaded reports whether an overload has cost calls lately, and nothing shows that it is over.
 func (f *function) isOverloaded(now time.Time) bool {

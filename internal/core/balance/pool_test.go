@@ -276,6 +276,11 @@ func TestPools_CallsAreLostWithoutService_TheProblemNamesThatCause(t *testing.T)
 			if !slices.Equal(problems, []balance.Problem{want}) {
 				t.Errorf("max-wait %v, paused %v: %+v", maxWait, paused, problems)
 			}
+			d.s.Pause(d.now, "f", false)
+			d.join("new")
+			if problems, _ = d.s.Pools.Problems(d.now, 10); len(problems) > 0 {
+				t.Errorf("max-wait %v, paused %v, after the cure: %+v", maxWait, paused, problems)
+			}
 		}
 	}
 }

@@ -9,7 +9,7 @@ import (
 )
 
 func TestPools_EachKindAndOutcome_IsDocumented(t *testing.T) {
-	page, err := os.ReadFile("../../../docs/reference/metrics.md")
+	page, err := os.ReadFile("../../../docs/reference/balancing.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -22,7 +22,7 @@ func TestPools_EachKindAndOutcome_IsDocumented(t *testing.T) {
 	}
 	for _, label := range labels {
 		if !strings.Contains(string(page), "\n| `"+label+"` |") {
-			t.Errorf("metrics.md has no row for %s", label)
+			t.Errorf("balancing.md has no row for %s", label)
 		}
 	}
 }

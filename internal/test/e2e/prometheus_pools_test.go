@@ -43,7 +43,7 @@ func TestPrometheus_TroubledPools_AlertsFire(t *testing.T) {
 	if _, err := pb.NewAdminServiceClient(m.conn).SetFunctionLimits(t.Context(), limits); err != nil {
 		t.Fatal(err)
 	}
-	m.fires("RepartoCallsReachMaxWait", `function="unserved"`, calls("unserved"))
+	m.fires("RepartoCallsUnserved", `function="unserved"`, calls("unserved"))
 	if found := m.query(`ALERTS{worker_id="healthy"}`); len(found) > 0 {
 		t.Errorf("the healthy worker has the alerts %v", found)
 	}

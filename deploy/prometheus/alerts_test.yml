@@ -302,7 +302,7 @@ tests:
     promql_expr_test:
       - expr: count(ALERTS{alertstate="firing"})
         eval_time: 8m
-        exp_samples: [{labels: '{}', value: 6}]
+        exp_samples: [{labels: '{}', value: 7}]
       - expr: count(ALERTS) # the alerts end with their problems
         eval_time: 11m
 

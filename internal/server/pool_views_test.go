@@ -221,3 +221,24 @@ func TestMetrics_CallsAndPoolProblems_NameOnlyMeasuredFunctions(t *testing.T) {
 		}
 	}
 }
+
+func TestGetPool_CallsReachMaxWait_AreCountedSinceTheFirst(t *testing.T) {
+	simulate(t, func(t *testing.T, at *site) {
+		b := at.balancer("a", Options{})
+		b.setLimits(admin.FunctionLimits{MaxWait: time.Second})
+		b.callEvery(10 * time.Second)
+		time.Sleep(45 * time.Second)
+		pool, err := pb.NewAdminServiceClient(b.conn).GetPool(t.Context(), &pb.GetPoolRequest{Function: "f"})
+		if err != nil || len(pool.GetErrors()) != 1 {
+			t.Fatalf("got %v, %v", pool, err)
+		}
+		group := pool.GetErrors()[0]
+		lasted := (group.GetFirstAgo().AsDuration() - group.GetLast().GetAgo().AsDuration()).Round(time.Second)
+		if n := group.GetCount(); n < 4 || lasted != time.Duration(n-1)*10*time.Second {
+			t.Errorf("got %v", group)
+		}
+		if charted := b.s.sample().All.Calls.WithError; charted != group.GetCount() {
+			t.Errorf("the console counts %d failed calls of %d", charted, group.GetCount())
+		}
+	})
+}

@@ -67,3 +67,15 @@ func TestParseSettings_Blocks_AreReadWhollyOrRefused(t *testing.T) {
 		}
 	}
 }
+
+func TestWithLimits_RecommendedSettings_StayBeforeTheChange(t *testing.T) {
+	base, err := recommendedSettings()
+	if err != nil {
+		t.Fatal(err)
+	}
+	got, err := withLimits(recommendedSettings, "--balance", "by-key")()
+	base.commands = append(base.commands, []string{"functions", "limits", poolFunction, "--balance", "by-key"})
+	if err != nil || !reflect.DeepEqual(got, base) {
+		t.Errorf("got %v, %v; want %v", got, err, base)
+	}
+}

@@ -315,6 +315,14 @@ func TestPools_AThousandWorkers_TheSlowOneIsFirst(t *testing.T) {
 	}
 }
 
+func TestPools_AnotherBalancerOffersTheFunction_IsNoWorker(t *testing.T) {
+	d := newDesk(t, balance.Options{}, "w")
+	d.s.Join(d.now, balance.Registration{WorkerID: "peer", Node: "peer", Functions: []string{"f"}, Slots: 1})
+	if workers, total := d.s.Pools.Workers(d.now, "f", 10); total != 1 || workers[0].WorkerID != "w" {
+		t.Errorf("of %d:\n%s", total, d.table(10))
+	}
+}
+
 func TestPools_ManyProblemsOfOneKind_HideNoOther(t *testing.T) {
 	d := newDesk(t, balance.Options{NoFailingWorkerAvoidance: true}, "a", "b", "c", "d")
 	d.serve(40, func(id string) (time.Duration, *task.Failure) {

@@ -61,7 +61,7 @@ func TestFailingWorker_AvoidedOrNot_IsNamedAtEveryDoor(t *testing.T) {
 			{command("workers"), fmt.Sprintf(`broken .* failing +\S+ +%d +%[1]d .*\nsound .* ready +\S+ +\d+ +0 `, c.failed)},
 			{command("workers", "--output", "json"), `"failing_functions":\["ocr"\]`},
 			{command("explain", job), `in\sa\srow:\sbroken\.\sThey\s` + c.share},
-			{page(b.Console("/"), "/"), `broken has failed five or more tasks in a row \(ocr\)`},
+			{page(b.Console("/"), "/"), `broken is failing: five or more tasks of ocr in a row`},
 			{page(b.Console("/"), "/workers"), `>failing<`},
 			{page(b.Metrics(), "/"), `\nreparto_failing_workers 1\n`},
 			{page(b.Metrics(), "/"), `\nreparto_worker_failing\{function="ocr",worker_id="broken"\} 1\n#`},

@@ -96,6 +96,8 @@ var notInFixtures = []string{
 	"Failure.status", "Failure.retry_after_ms", "Task.payload_preview",
 	// They need a file of schedules, or a change of the balancer's limits.
 	"Schedule.from_file", "ScheduleRun.message",
+	// A stored call ends with its caller, and is deleted soon after its outcome.
+	"Task.submitted",
 }
 
 // wantEveryField makes sure that new fixtures grow with the contract.

@@ -68,7 +68,8 @@ func TestConsole_TroubleAtOneBalancer_IsShownAtTheOther(t *testing.T) {
 	startWorker(t, a.balancer, "adds")
 	a.client("enqueue", "--id", "t", "fail", "x")
 	run(t, "client", "submit", "--balancer", a.grpc, "sum", "x") // fails, and only a's counters know it
-	b.consoleShows("?range=1h", "fail: 1 failed task in the last hour", "sum: 1 failed task in the last hour", "dies from 127.0.0.1 keeps dying")
+	b.consoleShows("?range=1h", "fail: 1 failed task in the last hour", "calls among them: 1", "dies from 127.0.0.1 keeps dying")
+	b.consoleShows("function?name=sum", "Recent errors of calls", "invalid literal for int()", "at a")
 	b.consoleShows("tasks/t", "Stack of attempt 1", `"log">&lt;b&gt;line 7<`, `"output">some-data`)
 
 	a.database.Set(servers.Cut)

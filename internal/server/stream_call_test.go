@@ -10,7 +10,6 @@ import (
 
 	"google.golang.org/genproto/googleapis/rpc/errdetails"
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/durationpb"
 
@@ -209,11 +208,7 @@ func TestStreamCall_DrainTimeoutPasses_SaysThatTheAnswerIsNotWhole(t *testing.T)
 		s.w.Send(1, "a")
 		s.answer.want("a")
 		_ = b.stop() // it reports the unfinished task
-		_, err := s.answer.stream.Recv()
-		isExplained := codeWithReason(err) == "Unavailable DRAINING" && strings.Contains(err.Error(), "a part of the answer")
-		// Past its drain timeout, the balancer closes its connections without waiting for that status to be sent.
-		isCut := status.Code(err) == codes.Unavailable && strings.Contains(err.Error(), "error reading from server")
-		if !isExplained && !isCut {
+		if _, err := s.answer.stream.Recv(); codeWithReason(err) != "Unavailable DRAINING" || !strings.Contains(err.Error(), "a part of the answer") {
 			t.Errorf("got %v", err)
 		}
 	})

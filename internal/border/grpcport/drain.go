@@ -64,6 +64,14 @@ func (s *Server) Drain(ctx context.Context) error {
 	return ctx.Err()
 }
 
+// AwaitResponses returns once no request is open, or after idleFor. Call it before Close if Drain has timed out and
+// the backend has then ended its tasks. Otherwise their callers may lose the connection before they get the reason.
+func (s *Server) AwaitResponses(ctx context.Context) {
+	for end := time.Now().Add(idleFor); s.streams.open(ctx) && time.Now().Before(end); {
+		time.Sleep(lookEvery)
+	}
+}
+
 // Draining returns a channel that is closed when Drain begins.
 func (s *Server) Draining() <-chan struct{} { return s.events.draining }
 

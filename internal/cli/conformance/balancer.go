@@ -31,8 +31,10 @@ type balancer struct {
 	checks   int         // of the health
 	// hasWatches may be set before listen. Without it, WatchTasks is an unknown method.
 	hasWatches bool
-	// features may be set before listen. Without them, AdminService is an unknown service.
-	features []string
+	// old makes the balancer one of the last release, which does not announce feature.Release.
+	old atomic.Bool
+	// infos counts the answers to GetServerInfo.
+	infos int
 
 	workers     []*stream[pb.WorkRequest, pb.WorkResponse]
 	clients     []*stream[pb.SubmitStreamRequest, pb.SubmitStreamResponse]
@@ -65,9 +67,7 @@ func (x *scene) listen() {
 	pb.RegisterWorkerServiceServer(server, services{x: x})
 	pb.RegisterTaskServiceServer(server, services{x: x})
 	pb.RegisterPayloadServiceServer(server, services{x: x})
-	if x.balancer.features != nil {
-		pb.RegisterAdminServiceServer(server, featureAdmin{Features: x.balancer.features})
-	}
+	pb.RegisterAdminServiceServer(server, featureAdmin{x: x})
 	healthpb.RegisterHealthServer(server, servingHealth{OnCheck: func() {
 		x.post(func() {
 			x.note("sdk", "checks the health")

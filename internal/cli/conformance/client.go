@@ -78,7 +78,7 @@ func (x *scene) submissions() *submissions {
 		tasks:  map[string]*pb.StreamTask{}, inFlight: map[uint64]bool{}, cancelled: map[uint64]bool{},
 		limits: &pb.ClientLimits{
 			MaxPayloadBytes: 3 << 20, MaxMessageBytes: 16 << 20, MaxFrameTasks: 256, MaxInFlight: 65536,
-			ServerId: "first", MaxTimeoutMs: 86_400_000,
+			ServerId: "first", MaxTimeoutMs: 86_400_000, Features: x.balancer.features(),
 		},
 	}
 	s.read(s.record)

@@ -18,11 +18,6 @@ var cleanUpRows = []Row{
 		may | announced, cleanUpIsRegistered,
 	},
 	{
-		"clean-up/older-balancer",
-		"Without `clean-up` in `ack`, it fails with FEATURE_MISSING.",
-		may | announced, func(x *scene) { x.refusedByName(release) },
-	},
-	{
 		"clean-up/journal-outdated",
 		"With `journal_outdated` the handler does not run. The journal is replaced, and keeps only the failures " +
 			"after which something began that the task still has.",
@@ -34,18 +29,8 @@ var cleanUpRows = []Row{
 		may | announced, taskIsRetriedFromAName,
 	},
 	{
-		"clean-up/older-balancer-of-client",
-		"A balancer that does not announce `retry-from` gets no such call. It fails with FEATURE_MISSING.",
-		may | announced, func(x *scene) {
-			x.balancer.features = []string{"keys"}
-			x.connect()
-			x.refused(x.call("retry", "a", script.Call{From: "charge"}), codes.Unimplemented, reason.FeatureMissing)
-			equal(x, "the number of RetryTask calls", len(x.balancer.retries), 0)
-		},
-	},
-	{
 		"clean-up/repair",
-		"A retry with `dry_run` or `keep_failures` is a RepairTask, which an older balancer can't mistake for a retry.",
+		"A retry with `dry_run` or `keep_failures` is a RepairTask.",
 		may | announced, retryIsARepair,
 	},
 }
@@ -53,7 +38,7 @@ var cleanUpRows = []Row{
 var release = script.Action{Do: "on_abort", Name: "release", Value: "order"}
 
 func cleanUpIsRegistered(x *scene) {
-	r := x.currentWorker().newRun(release, nap)
+	r := x.savingWorker().newRun(release, nap)
 	r.waits("sleep nap")
 	r.wake("nap")
 	r.returns("-,-")
@@ -65,7 +50,7 @@ func cleanUpIsRegistered(x *scene) {
 }
 
 func outdatedJournalIsCut(x *scene) {
-	r := x.currentWorker().newRun(
+	r := x.savingWorker().newRun(
 		swallowed(failingStep("a")), stepCall("b", "two"), swallowed(failingStep("c")), stepCall("d", "four"),
 		failingStep("e"))
 	r.fails(declined)
@@ -87,7 +72,6 @@ func outdatedJournalIsCut(x *scene) {
 }
 
 func taskIsRetriedFromAName(x *scene) {
-	x.balancer.features = []string{"retry-from"}
 	x.connect()
 	c := x.call("retry", "a", script.Call{From: "charge"})
 	retry := next(x, "RetryTask", &x.balancer.retries)
@@ -101,7 +85,6 @@ func (s services) RetryTask(ctx context.Context, q *pb.RetryTaskRequest) (*pb.Re
 }
 
 func retryIsARepair(x *scene) {
-	x.balancer.features = []string{"retry-from", "repair"}
 	x.connect()
 	for _, dry := range []bool{true, false} {
 		c := x.call("retry", "a", script.Call{From: "charge", DryRun: dry, KeepFailures: !dry})

@@ -27,25 +27,13 @@ var failedStepRows = []Row{
 	},
 	{
 		"replay/step-key",
-		"A step's key derives from `key_seed` and its name. Without a seed, the call fails with FEATURE_MISSING.",
+		"A step's key derives from `key_seed` and its name.",
 		may | announced, stepHasAKey,
 	},
 	{
 		"replay/client-repeats",
 		"A client's retry can repeat all failed steps, or named ones.",
 		may | announced, retryRepeatsSteps,
-	},
-	{
-		"replay/older-balancer-of-client",
-		"A balancer that does not announce `failed-steps` gets no such call. It fails with FEATURE_MISSING.",
-		may | announced, func(x *scene) {
-			x.balancer.features = []string{"retry-from"}
-			x.connect()
-			for _, call := range []script.Call{{RepeatFailed: true}, {Repeat: []string{"charge"}}} {
-				x.refused(x.call("retry", "a", call), codes.Unimplemented, reason.FeatureMissing)
-			}
-			equal(x, "the number of RetryTask calls", len(x.balancer.retries), 0)
-		},
 	},
 	{
 		"replay/unprintable-error",
@@ -100,14 +88,12 @@ func failedStepsAreReported(x *scene) {
 
 func stepHasAKey(x *scene) {
 	r := x.newHandlerRun(calls{{Do: "step", Name: "pay/ü", Key: true}})
-	r.fails(reason.FeatureMissing)
 	r.saved.KeySeed = []byte("\x00\xffseed")
 	digest := sha256.Sum256(slices.Concat(r.saved.GetKeySeed(), []byte("pay/ü")))
 	r.returns(fmt.Sprintf("%x", digest[:16]))
 }
 
 func retryRepeatsSteps(x *scene) {
-	x.balancer.features = []string{"failed-steps"}
 	x.connect()
 	sent := func(call script.Call) *pb.RetryTaskRequest {
 		c := x.call("retry", "a", call)

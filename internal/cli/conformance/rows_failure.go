@@ -1,7 +1,6 @@
 package conformance
 
 import (
-	"slices"
 	"strings"
 
 	"reparto/gen/reason"
@@ -14,12 +13,9 @@ var failureRows = []Row{
 		f := s.failed(s.do(script.Action{Do: "typed", Message: "no"}), crashReasons...)
 		x.check(strings.HasSuffix(f.ErrorType, "ExamError"), "want the type ExamError, got {%v}", f)
 	}},
-	{"handler/snooze", "A snooze gives the task back with its time. If the balancer ignores that time, the log says so.", must, func(x *scene) {
+	{"handler/snooze", "A snooze gives the task back with its time.", must, func(x *scene) {
 		s := x.worker(script.Worker{})
 		f := s.failed(s.do(script.Action{Do: "snooze", AfterMs: 1500}), reason.Cancelled)
 		x.check(f.Retry && f.RetryAfterMs == 1500 && f.Stack == "" && f.ErrorType == "", "want retry after 1500 ms, without a stack or a type, got {%v}", f)
-		x.until("a line on stderr about the snooze", func() bool {
-			return slices.ContainsFunc(x.driver.log, func(line string) bool { return strings.Contains(line, "snooze") })
-		})
 	}},
 }

@@ -75,17 +75,10 @@ var graphRows = []Row{
 		x.storeGraph(2)
 		equal(x, "the id", x.done(c, "").Task, "g")
 	}},
-	{"graph/old-balancer", "A balancer that does not announce `after` gets no task of a chain. The call fails with FEATURE_MISSING.", may, func(x *scene) {
-		x.balancer.features = []string{"keys"}
-		x.connect()
-		x.refused(x.call("chain", "g", script.Call{Steps: 2}), codes.Unimplemented, reason.FeatureMissing)
-		equal(x, "the number of Enqueue calls", len(x.balancer.enqueues), 0)
-	}},
 }
 
 // graph starts a chain or a join with the ID g.
 func (x *scene) graph(op string, steps int) script.Call {
-	x.balancer.features = []string{"after"}
 	x.connect()
 	return x.call(op, "g", script.Call{Steps: steps})
 }

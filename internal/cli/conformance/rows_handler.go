@@ -148,13 +148,4 @@ var handlerRows = []Row{
 		s.acceptWith(&pb.WorkResponse{AckedTokens: []uint64{late.Token}}).probe()
 		equal(x, "results on the second stream", len(s.results), 1)
 	}},
-	{"result/not-kept-without-acks", "Results are not kept for a balancer that does not acknowledge them.", must, func(x *scene) {
-		x.start(script.Worker{})
-		s := x.registration()
-		s.ack.AcknowledgesResults = false
-		t := s.accept().probe()
-		s.probe()
-		x.cut()
-		x.registration().wantClaim(t, unclaimed)
-	}},
 }

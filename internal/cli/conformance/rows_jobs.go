@@ -83,7 +83,6 @@ var jobRows = []Row{{
 }}
 
 func (x *scene) connectForJobs() {
-	x.balancer.features = []string{"callbacks", "failed-retention"}
 	x.connect()
 }
 

@@ -27,7 +27,7 @@ var journalRows = []Row{
 	},
 	{
 		"journal/unavailable",
-		"Without `ack.journals` no record is sent, and after JOURNAL_FULL the handler continues.",
+		"After JOURNAL_FULL the handler continues.",
 		may | announced, handlerContinuesWithoutJournal,
 	},
 	{
@@ -38,7 +38,7 @@ var journalRows = []Row{
 }
 
 func caughtFailureStays(x *scene) {
-	s := x.journalingWorker()
+	s := x.savingWorker()
 	nap := script.Action{Do: "sleep", Name: "nap", AfterMs: 1000}
 	t := s.run(nil, swallowed(failingStep("a")), stepCall("b", "two"), nap)
 	record := s.nextRecord(t)
@@ -54,7 +54,7 @@ func caughtFailureStays(x *scene) {
 }
 
 func sequenceNeedsNoJournal(x *scene) {
-	s := x.journalingWorker()
+	s := x.savingWorker()
 	t := s.run(nil, stepCall("a", "one"), stepCall("b", "two"), failingStep("c"))
 	for range 2 {
 		save := s.store(t)
@@ -65,7 +65,7 @@ func sequenceNeedsNoJournal(x *scene) {
 }
 
 func escapedFailureIsForgotten(x *scene) {
-	s := x.journalingWorker()
+	s := x.savingWorker()
 	t := s.run(nil, swallowed(failingStep("a")), failingStep("b"))
 	saved := &pb.AssignTask{Journal: s.journalAtEnd(t)}
 	s.failed(t, declined)
@@ -80,21 +80,13 @@ func handlerContinuesWithoutJournal(x *scene) {
 	calls := []script.Action{swallowed(failingStep("a")), stepCall("b", "two")}
 	s := x.savingWorker()
 	t := s.run(nil, calls...)
-	save := s.store(t)
-	x.check(len(save.GetSteps()) == 1 && len(save.GetJournal()) == 0, "want a step without a record, got {%v}", save)
-	s.returned(t, "swallowed,two")
-
-	x.cut()
-	s = x.registration()
-	s.ack.Journals = true
-	t = s.acceptSaves().run(nil, calls...)
 	s.answer(s.nextRecord(t), &pb.Saved{Error: &pb.Error{Code: int32(codes.FailedPrecondition), Reason: string(reason.JournalFull)}})
 	s.store(t)
 	s.returned(t, "swallowed,two")
 }
 
 func swappedChildrenFail(x *scene) {
-	s := x.journalingWorker()
+	s := x.savingWorker()
 	saved := &pb.AssignTask{Inputs: finished("a", "b")}
 	saved.Inputs[0].Digest = task.ChildDigest("exam.child", []byte("first"))
 	saved.Inputs[1].Digest = task.ChildDigest("exam.child", []byte("second"))
@@ -113,13 +105,6 @@ const declined = "DECLINED"
 
 func failingStep(name string) script.Action {
 	return script.Action{Do: "step", Name: name, Reason: declined}
-}
-
-func (x *scene) journalingWorker() *session {
-	x.start(script.Worker{})
-	s := x.registration()
-	s.ack.Journals = true
-	return s.acceptSaves()
 }
 
 // nextRecord waits for the next save, which must have a record and nothing else.

@@ -1,10 +1,6 @@
 package conformance
 
 import (
-	"strings"
-
-	"google.golang.org/grpc/codes"
-
 	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/cli/conformance/script"
@@ -23,36 +19,12 @@ var lifeRows = []Row{
 		may | announced, beginningIsRefused,
 	},
 	{
-		"signals/balancer-of-one-life",
-		"Without `receive-any` or `begin-again` in `ack`, such a call fails with FEATURE_MISSING and that name.",
-		may | announced, func(x *scene) {
-			s := x.currentWorker()
-			calls := map[string]script.Action{"receive-any": decisionCall("d"), "begin-again": beginAgain}
-			for name, call := range calls {
-				r := s.newRun(call)
-				f := r.fails(reason.FeatureMissing)
-				x.check(strings.Contains(f.GetMessage(), name), "want the feature %q, got {%v}", name, f)
-				equal(x, "the number of such saves", len(r.receives)+len(r.lives), 0)
-			}
-		},
-	},
-	{
 		"signals/drop-signal",
 		"A client's retry can drop a signal.",
 		may | announced, func(x *scene) {
-			x.balancer.features = []string{"retry-from", "drop-signal"}
 			x.connect()
 			x.call("retry", "a", dropSignal)
 			equal(x, "drop_signal", next(x, "RetryTask", &x.balancer.retries).request.GetDropSignal(), true)
-		},
-	},
-	{
-		"signals/drop-signal-older-balancer",
-		"A balancer that does not announce `drop-signal` gets no such retry. It fails with FEATURE_MISSING.",
-		may | announced, func(x *scene) {
-			x.balancer.features = []string{"retry-from"}
-			x.connect()
-			x.refused(x.call("retry", "a", dropSignal), codes.Unimplemented, reason.FeatureMissing)
 		},
 	},
 }
@@ -63,7 +35,7 @@ var (
 )
 
 func taskBeginsAgain(x *scene) {
-	s := x.orderingWorker()
+	s := x.savingWorker()
 	for _, call := range []script.Action{beginAgain, swallowed(beginAgain)} {
 		r := s.newRun(receiveCall("first"), stepCall("a", "one"), call, swallowed(stepCall("b", "two")))
 		r.signal("message", "s1", "1")
@@ -79,7 +51,7 @@ func taskBeginsAgain(x *scene) {
 }
 
 func beginningIsRefused(x *scene) {
-	s := x.orderingWorker()
+	s := x.savingWorker()
 	r := s.newRun(swallowed(beginAgain))
 	r.refusal = &pb.Error{Reason: string(reason.PayloadTooLarge), Message: "the payload is too large"}
 	r.fails(reason.PayloadTooLarge)

@@ -12,7 +12,6 @@ import (
 
 var manualRows = []Row{
 	{"manual/answer", "A client enqueues a manual task, and answers it with a result or a failure. A refused answer is an error.", may | announced, func(x *scene) {
-		x.balancer.features = []string{"manual"}
 		x.connect()
 		c := x.call("enqueue", "a", script.Call{Manual: true})
 		enqueue := next(x, "Enqueue", &x.balancer.enqueues)
@@ -30,12 +29,6 @@ var manualRows = []Row{
 		equal(x, "the failure's reason", answer.request.GetFailure().GetReason(), c.Reason)
 		answer.end(x.refusal(codes.FailedPrecondition, reason.TaskFinished))
 		x.refused(c, codes.FailedPrecondition, reason.TaskFinished)
-	}},
-	{"manual/older-balancer", "A balancer that does not announce `manual` gets no manual task. The call fails with FEATURE_MISSING.", may | announced, func(x *scene) {
-		x.balancer.features = []string{"keys"}
-		x.connect()
-		x.refused(x.call("enqueue", "a", script.Call{Manual: true}), codes.Unimplemented, reason.FeatureMissing)
-		equal(x, "the number of Enqueue calls", len(x.balancer.enqueues), 0)
 	}},
 }
 

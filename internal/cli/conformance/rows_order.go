@@ -45,7 +45,7 @@ func decisionCall(name string) script.Action {
 }
 
 func oldestNameWins(x *scene) {
-	r := x.orderingWorker().newRun(decisionCall("first"), decisionCall("second"))
+	r := x.savingWorker().newRun(decisionCall("first"), decisionCall("second"))
 	r.waits("signal approve", "signal reject")
 	r.signal("other", "s0", "0")
 	r.signal("reject", "s1", "1")
@@ -58,7 +58,7 @@ func oldestNameWins(x *scene) {
 func lateSignalStays(x *scene) {
 	timed := timedWait("receive", "first")
 	timed.Signal = "message"
-	r := x.orderingWorker().newRun(timed, receiveCall("second"))
+	r := x.savingWorker().newRun(timed, receiveCall("second"))
 	r.waits("signal message", "sleep first~timeout")
 	r.wake("first~timeout")
 	r.signal("message", "s1", "1")
@@ -66,7 +66,7 @@ func lateSignalStays(x *scene) {
 }
 
 func lateChildLoses(x *scene) {
-	s := x.orderingWorker()
+	s := x.savingWorker()
 	waiting := func() *run {
 		r := s.newRun(timedWait("call", "a"), nap)
 		r.waits("child a", "sleep a~timeout")
@@ -97,7 +97,7 @@ func lateChildLoses(x *scene) {
 }
 
 func firstChildWins(x *scene) {
-	s := x.orderingWorker()
+	s := x.savingWorker()
 	for _, end := range []func(*run, string){(*run).succeed, (*run).decline} {
 		r := s.newRun(startA, script.Action{Do: "start", Name: "b"}, script.Action{Do: "wait_any", Name: "first"})
 		r.waits("child a", "child b")
@@ -108,7 +108,7 @@ func firstChildWins(x *scene) {
 }
 
 func firstWaitWins(x *scene) {
-	s := x.orderingWorker()
+	s := x.savingWorker()
 	race := script.Action{Do: "race", Calls: []script.Action{receiveCall("m"), {Do: "call", Name: "a"}, nap}}
 	for first, want := range []string{"m:1", "a:out", "nap:-"} {
 		r := s.newRun(race)
@@ -122,7 +122,7 @@ func firstWaitWins(x *scene) {
 }
 
 func pastTimeIsNow(x *scene) {
-	s := x.orderingWorker()
+	s := x.savingWorker()
 	for sleep, call := range map[string]script.Action{
 		"nap":       {Do: "sleep", Name: "nap", AfterMs: -hourMs},
 		"a~timeout": {Do: "call", Name: "a", TimeoutMs: -hourMs},

@@ -31,11 +31,6 @@ var pageRows = []Row{
 		"A child can be started with `omit_result`.",
 		may | announced, resultIsOmitted,
 	},
-	{
-		"pages/older-balancer",
-		"Without `omit-result` in `ack`, that fails with FEATURE_MISSING.",
-		may | announced, func(x *scene) { x.refusedByName(unread) },
-	},
 }
 
 var unread = script.Action{Do: "start", Name: "unread", OmitResult: true}
@@ -49,7 +44,7 @@ func (s *session) page(t *pb.AssignTask, page string, answer *pb.Saved) {
 }
 
 func assignmentHasPages(x *scene) {
-	r := x.currentWorker().newRun(stepCall("a", "one"), stepCall("b", "two"))
+	r := x.savingWorker().newRun(stepCall("a", "one"), stepCall("b", "two"))
 	equal(x, "register.pages", r.s.register.GetPages(), true)
 	r.returns("one,two")
 	r.wantRan("a", "b")
@@ -69,12 +64,12 @@ func assignmentHasPages(x *scene) {
 }
 
 func sessionEndsBeforeLastPage(x *scene) {
-	r := x.currentWorker().newRun(stepCall("a", "one"))
+	r := x.savingWorker().newRun(stepCall("a", "one"))
 	r.saved = &pb.AssignTask{NextPage: []byte("second")}
 	t := r.assign()
 	r.s.save(t)
 	x.cut()
-	s := x.currentSession()
+	s := x.registration().acceptSaves()
 	s.until("a save or the result", func() bool { return len(s.saves) > 0 || s.results[t.GetToken()] != nil })
 	if len(s.saves) > 0 { // a worker may ask for the page again
 		s.page(t, "second", &pb.Saved{})
@@ -83,7 +78,7 @@ func sessionEndsBeforeLastPage(x *scene) {
 }
 
 func answerHasPages(x *scene) {
-	r := x.currentWorker().newRun(startA, script.Action{Do: "start", Name: "b"}, script.Action{Do: "wait_all"})
+	r := x.savingWorker().newRun(startA, script.Action{Do: "start", Name: "b"}, script.Action{Do: "wait_all"})
 	s, t := r.s, r.assign()
 	s.store(t)
 	s.store(t)
@@ -93,7 +88,7 @@ func answerHasPages(x *scene) {
 }
 
 func resultIsOmitted(x *scene) {
-	r := x.currentWorker().newRun(unread, startA)
+	r := x.savingWorker().newRun(unread, startA)
 	r.returns("id-unread,id-a")
 	equal(x, "omit_result", []bool{r.children[0].GetOmitResult(), r.children[1].GetOmitResult()}, []bool{true, false})
 }

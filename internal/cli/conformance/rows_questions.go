@@ -11,7 +11,7 @@ var questionRows = []Row{
 }
 
 func questionIsMarked(x *scene) {
-	r := x.currentWorker().newRun(
+	r := x.savingWorker().newRun(
 		script.Action{Do: "start", Name: "question", Manual: true, JSON: true},
 		script.Action{Do: "start", Name: "bytes", Manual: true},
 		script.Action{Do: "start", Name: "work", JSON: true})

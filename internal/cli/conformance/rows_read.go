@@ -2,10 +2,8 @@ package conformance
 
 import (
 	"fmt"
-	"slices"
 
 	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
 	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
@@ -40,11 +38,6 @@ var readRows = []Row{
 		x.wantItems(c, script.Event{Position: "1:8", Kind: "log", Text: "señal ✓", Skipped: 7},
 			script.Event{Position: "1:9", Kind: "progress", Text: "resizing", N: 12.5}, restarted, dataEvent("2:2"))
 	}},
-	{"output/older-balancer", "If the balancer lacks ReadOutput, the error is FEATURE_MISSING.", must, func(x *scene) {
-		x.balancer.features = []string{"keys"}
-		x.connect()
-		x.refused(x.call("output", "a", script.Call{Follow: true}), codes.Unimplemented, reason.FeatureMissing)
-	}},
 }
 
 // outputRead is a call of ReadOutput.
@@ -55,9 +48,6 @@ type outputRead struct {
 
 func (s services) ReadOutput(q *pb.ReadOutputRequest, call pb.TaskService_ReadOutputServer) error {
 	x, ctx := s.x, call.Context()
-	if !slices.Contains(x.balancer.features, "output") {
-		return status.Error(codes.Unimplemented, "unknown method ReadOutput for service reparto.v1.TaskService")
-	}
 	r := &outputRead{responder[pb.ReadOutputResponse]{x, authorizationOf(ctx), make(chan reply[pb.ReadOutputResponse], queued)}, q}
 	x.post(func() {
 		x.note("sdk", q)
@@ -68,7 +58,6 @@ func (s services) ReadOutput(q *pb.ReadOutputRequest, call pb.TaskService_ReadOu
 
 // output starts a client that reads the output of the task a.
 func (x *scene) output(c script.Call) script.Call {
-	x.balancer.features = []string{"output"}
 	x.connect()
 	return x.call("output", "a", c)
 }

@@ -13,7 +13,6 @@ import (
 
 var rescheduleRows = []Row{
 	{"reschedule/moves", "A client gives a task a new time. A refusal is an error.", may | announced, func(x *scene) {
-		x.balancer.features = []string{"reschedule"}
 		x.connect()
 		c := x.call("reschedule", "a", script.Call{DelayMs: time.Hour.Milliseconds()})
 		move := next(x, "RescheduleTask", &x.balancer.reschedules)
@@ -22,15 +21,6 @@ var rescheduleRows = []Row{
 		move.end(x.refusal(codes.FailedPrecondition, reason.TaskExpiresFirst))
 		x.refused(c, codes.FailedPrecondition, reason.TaskExpiresFirst)
 	}},
-	{
-		"reschedule/older-balancer", "With a balancer that does not announce `reschedule`, it fails with FEATURE_MISSING.",
-		may | announced, func(x *scene) {
-			x.balancer.features = []string{"keys"}
-			x.connect()
-			x.refused(x.call("reschedule", "a", script.Call{DelayMs: 1}), codes.Unimplemented, reason.FeatureMissing)
-			equal(x, "the number of RescheduleTask calls", len(x.balancer.reschedules), 0)
-		},
-	},
 }
 
 func (s services) RescheduleTask(ctx context.Context, q *pb.RescheduleTaskRequest) (*pb.RescheduleTaskResponse, error) {

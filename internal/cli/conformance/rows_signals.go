@@ -39,23 +39,6 @@ var signalRows = []Row{
 			"A refusal is an error.",
 		may | announced, signalIsSent,
 	},
-	{
-		"signals/older-balancer",
-		"Without `signals` in `ack`, a receive and the closing of the inbox fail with FEATURE_MISSING.",
-		may | announced, func(x *scene) {
-			x.refusedByName(receiveCall("first"), script.Action{Do: "close_inbox", Name: "end"})
-		},
-	},
-	{
-		"signals/older-balancer-of-client",
-		"A balancer that does not announce `signals` gets none. The call fails with FEATURE_MISSING.",
-		may | announced, func(x *scene) {
-			x.balancer.features = []string{"keys"}
-			x.connect()
-			x.refused(x.call("send", "a", script.Call{Signal: "message"}), codes.Unimplemented, reason.FeatureMissing)
-			equal(x, "the number of SendSignal calls", len(x.balancer.signals), 0)
-		},
-	},
 }
 
 func receiveCall(name string) script.Action {
@@ -63,7 +46,7 @@ func receiveCall(name string) script.Action {
 }
 
 func signalsAreReceived(x *scene) {
-	r := x.currentWorker().newRun(receiveCall("first"), receiveCall("second"), receiveCall("third"))
+	r := x.savingWorker().newRun(receiveCall("first"), receiveCall("second"), receiveCall("third"))
 	equal(x, "register.pages", r.s.register.GetPages(), true)
 	r.signal("other", "s0", "0")
 	r.signal("message", "s1", "1")
@@ -81,7 +64,7 @@ func receiveTimesOut(x *scene) {
 		call.Signal = "message"
 		return call
 	}
-	r := x.currentWorker().newRun(timed("early"), timed("late"), timed("none"), nap)
+	r := x.savingWorker().newRun(timed("early"), timed("late"), timed("none"), nap)
 	r.signal("message", "s1", "1")
 	r.waits("signal message", "sleep late~timeout")
 	equal(x, "the sleeps", r.sleeps, map[string]int64{"late~timeout": hourMs})
@@ -101,7 +84,7 @@ func receiveTimesOut(x *scene) {
 func wrongValueIsAnError(x *scene) {
 	first := receiveCall("first")
 	first.Catch = true
-	r := x.currentWorker().newRun(first, receiveCall("second"), receiveCall("third"))
+	r := x.savingWorker().newRun(first, receiveCall("second"), receiveCall("third"))
 	r.signal("message", "s1", `{"not":"a number"}`)
 	r.signal("message", "s2", "2")
 	r.waits("signal message")
@@ -114,7 +97,7 @@ func wrongValueIsAnError(x *scene) {
 }
 
 func inboxIsClosed(x *scene) {
-	r := x.currentWorker().newRun(receiveCall("first"), script.Action{Do: "close_inbox", Name: "end"})
+	r := x.savingWorker().newRun(receiveCall("first"), script.Action{Do: "close_inbox", Name: "end"})
 	r.signal("message", "s1", "1")
 	r.signal("other", "s2", "2")
 	r.signal("message", "s3", "3")
@@ -124,7 +107,6 @@ func inboxIsClosed(x *scene) {
 }
 
 func signalIsSent(x *scene) {
-	x.balancer.features = []string{"signals"}
 	x.connect()
 	c := x.call("send", "a", script.Call{Signal: "message"})
 	first := next(x, "SendSignal", &x.balancer.signals).request
@@ -142,17 +124,6 @@ func signalIsSent(x *scene) {
 	equal(x, "the caller's signal_id", other.request.GetSignalId(), "mine")
 	other.end(x.refusal(codes.FailedPrecondition, reason.InboxClosed))
 	x.refused(c, codes.FailedPrecondition, reason.InboxClosed)
-}
-
-// refusedByName checks that each call fails beside a balancer without features, and sends nothing.
-func (x *scene) refusedByName(calls ...script.Action) {
-	s := x.journalingWorker()
-	for _, call := range calls {
-		r := s.newRun(call)
-		f := r.fails(reason.FeatureMissing)
-		x.check(strings.Contains(f.GetMessage(), call.Name), "want the name %q, got {%v}", call.Name, f)
-		equal(x, "the number of children and receives", len(r.children)+len(r.receives), 0)
-	}
 }
 
 func (s services) SendSignal(ctx context.Context, q *pb.SendSignalRequest) (*pb.SendSignalResponse, error) {

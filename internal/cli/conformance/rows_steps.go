@@ -112,23 +112,12 @@ var stepRows = []Row{
 		s.answer(s.save(t), &pb.Saved{Error: &pb.Error{Code: int32(codes.FailedPrecondition), Reason: string(reason.TooManySteps)}})
 		equal(x, "retry", s.failed(t, reason.TooManySteps).GetRetry(), false)
 	}},
-	{"steps/not-taken", "Without `takes_saves`, a step does not run. It fails with NOT_DURABLE, or beside an older balancer with FEATURE_MISSING.", may | announced, func(x *scene) {
+	{"steps/not-taken", "Without `takes_saves`, a step does not run. It fails with NOT_DURABLE.", may | announced, func(x *scene) {
 		action := script.Action{Do: "run", Calls: []script.Action{stepCall("a", "one")}}
 		s := x.savingWorker()
 		t := s.do(action)
 		s.failed(t, reason.NotDurable)
 		x.wantSteps(t)
-		x.cut()
-		s = x.registration().accept()
-		s.failed(s.do(action), reason.FeatureMissing)
-	}},
-	{"steps/older-balancer-after-cut", "If the next session's balancer takes no saves, a handler that waits for one ends, and asks for a retry.", may | announced, func(x *scene) {
-		s := x.savingWorker()
-		t := s.run(nil, stepCall("a", "one"))
-		s.save(t)
-		x.cut()
-		s = x.registration().accept()
-		equal(x, "retry", s.failed(t, reason.FeatureMissing, reason.Cancelled).GetRetry(), true)
 	}},
 }
 
@@ -158,7 +147,6 @@ func (x *scene) savingWorker() *session {
 
 func (s *session) acceptSaves() *session {
 	equal(s.x, "register.saves", s.register.GetSaves(), true)
-	s.ack.Saves = true
 	return s.accept()
 }
 

@@ -6,7 +6,6 @@ import (
 	"sync/atomic"
 
 	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
 	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
@@ -115,15 +114,6 @@ var streamRows = []Row{
 		x.connect()
 		x.refused(x.call("stream", "a", script.Call{}), codes.InvalidArgument, reason.TaskID)
 		equal(x, "calls", len(x.balancer.streamCalls), 0)
-	}},
-	{"streams/older-balancer", "If the balancer lacks StreamCall, the error is FEATURE_MISSING, also if it answers with UNKNOWN_METHOD.", may | announced, func(x *scene) {
-		x.connect()
-		ofGRPC := status.Error(codes.Unimplemented, "unknown method StreamCall for service reparto.v1.TaskService")
-		for _, unknown := range []error{ofGRPC, x.refusal(codes.Unimplemented, reason.UnknownMethod)} {
-			c := x.call("stream", "", script.Call{Idempotent: true})
-			x.streamCall(c).end(unknown)
-			x.refused(c, codes.Unimplemented, reason.FeatureMissing)
-		}
 	}},
 }
 

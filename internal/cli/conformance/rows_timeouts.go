@@ -34,7 +34,7 @@ var timeoutRows = []Row{
 	},
 	{
 		"timeouts/warning",
-		"The warning in the answer to a wait is logged. A timeout needs no more than `ack.saves`.",
+		"The warning in the answer to a wait is logged.",
 		may | announced, warningIsLogged,
 	},
 }
@@ -52,7 +52,7 @@ func timedWait(do, name string) script.Action {
 }
 
 func resultBeatsTimeout(x *scene) {
-	s := x.currentWorker()
+	s := x.savingWorker()
 	r := s.newRun(startA, timedWait("result", "a"))
 	r.waits("child a", "sleep a~timeout")
 	equal(x, "the length of the sleep", r.sleeps["a~timeout"], hourMs)
@@ -70,7 +70,7 @@ func resultBeatsTimeout(x *scene) {
 }
 
 func timeoutIsADecision(x *scene) {
-	r := x.currentWorker().newRun(startA, timedWait("result", "a"), stepCall("b", "two"), nap, failingStep("c"))
+	r := x.savingWorker().newRun(startA, timedWait("result", "a"), stepCall("b", "two"), nap, failingStep("c"))
 	r.waits("child a", "sleep a~timeout")
 	r.wake("a~timeout")
 	r.waits("sleep nap")
@@ -84,7 +84,7 @@ func timeoutIsADecision(x *scene) {
 
 func secondTimedWait(x *scene) {
 	second := script.Action{Do: "result", Name: "a", TimeoutMs: 2 * hourMs}
-	r := x.currentWorker().newRun(startA, timedWait("result", "a"), stepCall("remind", "sent"), second)
+	r := x.savingWorker().newRun(startA, timedWait("result", "a"), stepCall("remind", "sent"), second)
 	r.waits("child a", "sleep a~timeout")
 	r.wake("a~timeout")
 	r.waits("child a", "sleep a~timeout/2")
@@ -100,7 +100,7 @@ func eachWaitTimesOut(x *scene) {
 	long := strings.Repeat("n", 125)
 	digest := sha256.Sum256([]byte(long))
 	hashed := fmt.Sprintf("%x~timeout", digest[:16])
-	r := x.currentWorker().newRun(
+	r := x.savingWorker().newRun(
 		startA, timedWait("wait_any", "first"), timedWait("wait_all", ""), timedWait("call", long))
 	r.waits("child a", "sleep first~timeout")
 	r.wake("first~timeout")

@@ -13,7 +13,7 @@ import (
 var tryRows = []Row{
 	{
 		"tries/short-pause",
-		"A step with attempts is tried again within one pass, also without a journal. The handler's own failure is not.",
+		"A step with attempts is tried again within one pass. The handler's own failure is not.",
 		may | announced, stepIsTriedAgain,
 	},
 	{
@@ -85,7 +85,7 @@ func stepIsTriedAgain(x *scene) {
 }
 
 func triesAreCounted(x *scene) {
-	r := x.currentWorker().newRun(flaky(1, 3, 5000))
+	r := x.savingWorker().newRun(flaky(1, 3, 5000))
 	for _, pause := range []string{"a~retry/1", "a~retry/2"} {
 		r.waits("sleep " + pause)
 		r.waits("sleep " + pause) // the task was woken for nothing
@@ -107,18 +107,18 @@ func triesAreCounted(x *scene) {
 func stepTimesOut(x *scene) {
 	slow := flaky(0, 2, 10)
 	slow.Hang, slow.TimeoutMs = true, 100
-	r := x.currentWorker().newRun(slow)
+	r := x.savingWorker().newRun(slow)
 	equal(x, "the failure's step", r.fails(reason.StepTimeout).GetStep(), "a")
 	r.wantRan("a", "a")
 }
 
 func backoffHasTheError(x *scene) {
-	waits := x.currentWorker().newRun(flaky(1, 2, 5000)).advance().GetSuspend()
+	waits := x.savingWorker().newRun(flaky(1, 2, 5000)).advance().GetSuspend()
 	x.check(len(waits) == 1 && strings.Contains(waits[0].GetErrorMessage(), "try 1"), "got the waits %v", waits)
 }
 
 func fallbackHandlesChildren(x *scene) {
-	s := x.currentWorker()
+	s := x.savingWorker()
 	for _, state := range []pb.TaskState{pb.TaskState_TASK_STATE_SUCCEEDED, pb.TaskState_TASK_STATE_FAILED} {
 		r := s.newRun(childCalls[0], swallowed(childCalls[1]), failingStep("b"))
 		child, failed := &pb.Input{Name: "a", TaskId: "id-a", State: state}, state == pb.TaskState_TASK_STATE_FAILED
@@ -132,7 +132,7 @@ func fallbackHandlesChildren(x *scene) {
 }
 
 func failureNamesItsStep(x *scene) {
-	s := x.currentWorker()
+	s := x.savingWorker()
 	r := s.newRun(swallowed(failingStep("a")), stepCall("b", "two"), failingStep("c"))
 	equal(x, "the failure's step", r.fails(declined).GetStep(), "c")
 
@@ -149,7 +149,7 @@ func failureNamesItsStep(x *scene) {
 func runningStepIsReported(x *scene) {
 	slow := flaky(1, 2, 10)
 	slow.Hang = true
-	r := x.currentWorker().newRun(slow, stepCall("b", "two"))
+	r := x.savingWorker().newRun(slow, stepCall("b", "two"))
 	s, t := r.s, r.assign()
 	reported := func(name string, try int32) bool {
 		last := s.runningSteps[t.GetToken()]
@@ -184,7 +184,7 @@ func outputNamesItsStep(x *scene) {
 	outer.Calls = []script.Action{emit("2"), inner, emit("4")}
 	again := flaky(1, 2, 10)
 	again.Calls = []script.Action{emit("5"), emit("6")}
-	r := x.currentWorker().newRun(emit("1"), outer, again, emit("7"))
+	r := x.savingWorker().newRun(emit("1"), outer, again, emit("7"))
 	r.assign()
 	equal(x, "the result", string(r.finish().GetResult()), "-,,one,-")
 	var got []string

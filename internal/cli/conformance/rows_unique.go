@@ -1,20 +1,14 @@
 package conformance
 
-import (
-	"google.golang.org/grpc/codes"
-
-	"reparto/gen/reason"
-	"reparto/internal/cli/conformance/script"
-)
+import "reparto/internal/cli/conformance/script"
 
 var uniqueRows = []Row{{
-	"unique/older-balancer",
-	"A balancer that does not announce `unique` gets no unique task. The call fails with FEATURE_MISSING.",
+	"unique/sent",
+	"A client sends the unique value of a task.",
 	may | announced,
 	func(x *scene) {
-		x.balancer.features = []string{"keys"}
 		x.connect()
-		x.refused(x.call("enqueue", "a", script.Call{Unique: "v"}), codes.Unimplemented, reason.FeatureMissing)
-		equal(x, "the number of Enqueue calls", len(x.balancer.enqueues), 0)
+		x.call("enqueue", "a", script.Call{Unique: "v"})
+		equal(x, "unique", next(x, "Enqueue", &x.balancer.enqueues).request.GetTasks()[0].GetUnique(), "v")
 	},
 }}

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/metadata"
 
 	pb "reparto/gen/reparto/v1"
+	"reparto/internal/wire/feature"
 )
 
 // These are the parts of the exam's balancer that no row scripts.
@@ -53,15 +54,36 @@ func (h servingHealth) Check(context.Context, *healthpb.HealthCheckRequest) (*he
 	return &healthpb.HealthCheckResponse{Status: healthpb.HealthCheckResponse_SERVING}, nil
 }
 
-// featureAdmin is the AdminService of a balancer with features.
+// oldFeatures are the names that a balancer of 0.11.0 announces.
+const oldFeatures = `blobs callbacks cluster-counts keys linger task-filters extended-cron cluster-limits key-patterns
+	cluster-views after failed-retention key-filter task-order output keep-paused function-defaults debounce-max
+	dependents error-types age keep-first manual steps reschedule signals clean-up omit-result retry-from failed-steps
+	step-keys receive-any wait-order begin-again drop-signal unique repair balancing forward`
+
+// features returns what the balancer announces. Any goroutine may call it.
+func (b *balancer) features() []string {
+	names := strings.Fields(oldFeatures)
+	if b.old.Load() {
+		return names
+	}
+	return append(names, feature.Release)
+}
+
+// featureAdmin is an AdminService that has only GetServerInfo.
 type featureAdmin struct {
 	pb.UnimplementedAdminServiceServer
-	Features []string
+	x *scene
 }
 
 // GetServerInfo announces the features.
 func (a featureAdmin) GetServerInfo(context.Context, *pb.GetServerInfoRequest) (*pb.GetServerInfoResponse, error) {
-	return &pb.GetServerInfoResponse{Features: a.Features}, nil
+	x := a.x
+	info := &pb.GetServerInfoResponse{Features: x.balancer.features()}
+	x.post(func() {
+		x.note("sdk", "asks for the features")
+		x.balancer.infos++
+	})
+	return info, nil
 }
 
 // blobSignature has the headers that signedBlobServer demands.

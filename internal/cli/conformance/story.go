@@ -72,7 +72,7 @@ func (s story) row(name, rule string) Row {
 
 func (x *scene) handlerSession() *session {
 	x.start(script.Worker{Functions: []string{script.RetryBusy, script.RetryAll}})
-	return x.currentSession()
+	return x.registration().acceptSaves()
 }
 
 func (x *scene) newHandlerRun(handler calls) *run {

@@ -111,6 +111,7 @@ type session struct {
 func (x *scene) registration() *session {
 	s := &session{stream: next(x, "a Work stream", &x.balancer.workers), results: map[uint64]*pb.TaskResult{}, output: map[uint64][]*pb.OutputItem{}, ack: &pb.Ack{
 		WorkerId: workerID, SessionId: "session", ServerId: "first", HeartbeatIntervalMs: distantMs, AcknowledgesResults: true,
+		Snoozes: true, Saves: true, Journals: true, Features: x.balancer.features(),
 		ReconnectWindowMs: 1000, ClaimWindowMs: 400, // short, so that the worker's backoff is
 		Limits: &pb.WorkerLimits{MaxPayloadBytes: 3 << 20, MaxMessageBytes: 16 << 20, MaxFrameTasks: 256},
 	}}
@@ -138,7 +139,6 @@ func (s *session) record(f *pb.WorkRequest) {
 		x.check(s.results[r.Token] == nil, "%s was answered twice on one stream", r.TaskId)
 		s.results[r.Token] = r
 	}
-	x.check(len(f.Saves) == 0 || s.ack.Saves, "the worker sent a save without ack.saves")
 	s.saves = append(s.saves, f.Saves...)
 	s.progress = append(s.progress, f.Progress...)
 	for _, step := range f.GetRunningSteps() {
@@ -174,7 +174,7 @@ func (s *session) acceptWith(f *pb.WorkResponse) *session {
 
 func (s *session) assign(tasks ...*pb.AssignTask) {
 	for _, t := range tasks {
-		s.x.driver.rehearses[t.GetTaskId()] = t.GetTakesSaves() && s.ack.GetJournals()
+		s.x.driver.rehearses[t.GetTaskId()] = t.GetTakesSaves()
 	}
 	for frame := range slices.Chunk(tasks, 256) {
 		s.send(&pb.WorkResponse{AssignTasks: frame})

@@ -29,24 +29,31 @@ SELECT reparto_outbox.enqueue('timed', '', '{"taskId":"timed","runAt":"2090-01-3
 SELECT reparto_outbox.enqueue('join', '', '{"task_id":"join","after":{"task_ids":["detailed","timed"],"always":true}}');
 SELECT reparto_outbox.enqueue('orphan', '', '{"task_id":"refused","after":{"task_ids":["missing"]}}');`
 
-// releasedOutboxSteps are the SHA-256 of the released files in internal/border/outbox/schema. Add
-// lines, and never change one.
-var releasedOutboxSteps = []string{
-	"17c7fb346fd8e7e7934765aa2e0bf8d5e71fddac0e6d21b51f62393f2a5e3b14",
-	"02a438aec2d8dd2134d9870dff86286d54c0a3a586b61196f8568036537d2907",
-	"993e1c6142ce92c54699a757a217532dafadcf388baed59bfa23e69bccf1a40b",
-	"bdd733bcdf8099ff00522ca94a2c4a2b5183b01e2ec722b26e85d7c857c0944c",
-	"24f45dbd57b865231d8ebd2062542f33be99e08a0c9f6cb35863e58929389139",
-	"ca87d2ba68820e7d3fa9bbd0f823230ccde61532ceeaa2bb681c0606ffb62c85",
-	"25463a3affd31a423ccd08c4206f4c26e51b4cea886e1f61613bc51f1d7af560",
+// The outbox has one file of SQL, which upgrades each earlier version. This is the last release's version, and the
+// SHA-256 of its file.
+const (
+	releasedOutbox    = 7
+	releasedOutboxSum = "25463a3affd31a423ccd08c4206f4c26e51b4cea886e1f61613bc51f1d7af560"
+)
+
+// newestOutbox returns the version of the outbox that today's programs install, and its SQL.
+func newestOutbox(t *testing.T) (version int, sql []byte) {
+	t.Helper()
+	const file = "../../border/outbox/schema/%d.sql"
+	for _, path := range must(filepath.Glob("../../border/outbox/schema/*.sql"))(t) {
+		var n int
+		must(fmt.Sscanf(filepath.ToSlash(path), file, &n))(t)
+		version = max(version, n)
+	}
+	return version, must(os.ReadFile(fmt.Sprintf(file, version)))(t)
 }
 
-func TestOutboxSteps_Released_NeverChange(t *testing.T) {
-	for i, want := range releasedOutboxSteps {
-		sql := must(os.ReadFile(fmt.Sprintf("../../border/outbox/schema/%d.sql", i+1)))(t)
-		if got := fmt.Sprintf("%x", sha256.Sum256(sql)); got != want {
-			t.Errorf("step %d has the sum %s, and was released with %s: undo the change, and add a step", i+1, got, want)
-		}
+// A database that has this version never runs its SQL again, so a change would reach only new ones.
+func TestOutboxSchema_Released_ChangesOnlyWithItsVersion(t *testing.T) {
+	version, sql := newestOutbox(t)
+	sum := fmt.Sprintf("%x", sha256.Sum256(sql))
+	if version <= releasedOutbox && sum != releasedOutboxSum {
+		t.Errorf("version %d has the sum %s, want %s: undo the change, and add a version", version, sum, releasedOutboxSum)
 	}
 }
 
@@ -55,7 +62,8 @@ func TestOutboxSteps_Released_NeverChange(t *testing.T) {
 func TestFixtures_EachVersionOfTheOutbox_HasOne(t *testing.T) {
 	t.Run("outbox", func(t *testing.T) {
 		if *fixtureBy == "" {
-			for i := range must(filepath.Glob("../../border/outbox/schema/*.sql"))(t) {
+			newest, _ := newestOutbox(t)
+			for i := range newest {
 				if len(fixtures(t, fmt.Sprintf("outbox-%d-*", i+1))) == 0 {
 					t.Errorf("version %d has no fixture: run .ci/fixture COMMIT outbox with a commit that writes it", i+1)
 				}

@@ -18,12 +18,8 @@ const firstWithAnchors = "e67047cd"
 
 // addRepaired adds a workflow run to the fixture, in the state just after a manual retry, before any worker has resumed
 // it. The step "bank" has failed, the step "fallback" has succeeded, and the retry repeats "fallback" but keeps the
-// failure of "bank". addRepaired does nothing if the balancer is too old for such a retry.
+// failure of "bank".
 func (f *filler) addRepaired() {
-	info := must(f.admin().GetServerInfo(f.as(operator), &pb.GetServerInfoRequest{}))(f.t)
-	if !slices.Contains(info.GetFeatures(), "failed-steps") {
-		return
-	}
 	run := f.add(shop, f.plain("repaired"))
 	w := f.register(run.GetFunction())
 	a := w.next()
@@ -34,7 +30,7 @@ func (f *filler) addRepaired() {
 	w.leave()
 	f.awaitNoWorkers()
 	retry := &pb.RetryTaskRequest{TaskId: run.GetTaskId(), FromName: "fallback"}
-	f.knows(f.tasks().RepairTask(f.as(operator), &pb.RepairTaskRequest{Retry: retry, KeepFailures: true}))
+	must(f.tasks().RepairTask(f.as(operator), &pb.RepairTaskRequest{Retry: retry, KeepFailures: true}))(f.t)
 }
 
 // wantAnchors checks that the store has preserved the field task.Anchors of the given workflow runs. addRepaired has

@@ -14,9 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
-	"google.golang.org/grpc/status"
 
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/test/testkit"
@@ -49,12 +47,7 @@ func (p programs) open(t *testing.T, location, dir string, more ...string) *bala
 	for _, name := range []string{"--default-ttl", "--max-ttl", "--default-retention", "--max-retention"} {
 		args = append(args, name, lifetime.String())
 	}
-	if p.hasFlag(t, "--blobs") {
-		args = append(args, "--blobs", "file:"+filepath.Join(dir, "blobs"), "--http", testkit.FreePort(t))
-	}
-	if p.hasFlag(t, "--node") {
-		args = append(args, "--node", "a")
-	}
+	args = append(args, "--blobs", "file:"+filepath.Join(dir, "blobs"), "--http", testkit.FreePort(t), "--node", "a")
 	return p.startBalancer(t, anyPort, append(args, more...)...)
 }
 
@@ -69,17 +62,6 @@ func (b *balancer) tasks() pb.TaskServiceClient         { return pb.NewTaskServi
 func (b *balancer) admin() pb.AdminServiceClient        { return pb.NewAdminServiceClient(b.conn) }
 func (b *balancer) payloads() pb.PayloadServiceClient   { return pb.NewPayloadServiceClient(b.conn) }
 func (b *balancer) schedules() pb.ScheduleServiceClient { return pb.NewScheduleServiceClient(b.conn) }
-
-// knows reports whether the balancer's version has the call that returned err. Any other
-// error ends the test.
-func (b *balancer) knows(_ any, err error) bool {
-	b.t.Helper()
-	if status.Code(err) == codes.Unimplemented {
-		return false
-	}
-	check(b.t, err)
-	return true
-}
 
 func (b *balancer) enqueue(principal string, task *pb.EnqueueTask) *pb.Enqueued {
 	b.t.Helper()

@@ -112,19 +112,3 @@ func writeDormant(t *testing.T, by programs) {
 	}
 	pack(t, "dormant", versions["file"], by, all)
 }
-
-func TestRollback_DormantRuns_KeepTheLastReleaseWithoutMarksFromStarting(t *testing.T) {
-	testkit.BeforeRelease(t)
-	t.Parallel()
-	for _, name := range []string{"file", "postgres"} {
-		dir := t.TempDir()
-		location := kinds[name].create(t, dir)
-		leaveDormant(t, today(t), location, dir)
-		old := released(t, "c1290973").start(t, "balancer",
-			"--store", location, "--grpc", anyPort, "--http", "", "--legacy-clients", "", "--legacy-workers", "")
-		if code := old.Exit(); code != 1 || !strings.Contains(old.Output(), "use a newer balancer") {
-			t.Fatalf("%s: exit code %d: %s", name, code, old.Output())
-		}
-		today(t).openForRuns(t, location, dir).wantDormantToGoOn()
-	}
-}

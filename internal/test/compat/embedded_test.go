@@ -30,12 +30,18 @@ type application string
 // buildApplication builds the test application against the version of Reparto in the directory `source`.
 func buildApplication(t *testing.T, source string) application {
 	t.Helper()
-	path, program := filepath.Join(t.TempDir(), "application"), must(filepath.Abs("testdata/halfdone/application.go"))(t)
+	return application(buildProgram(t, source, "halfdone/application.go"))
+}
+
+// buildProgram builds a Go file below testdata against the version of Reparto in `source`, and returns its path.
+func buildProgram(t *testing.T, source, file string) string {
+	t.Helper()
+	path, program := filepath.Join(t.TempDir(), "program"), must(filepath.Abs("testdata/"+file))(t)
 	build := exec.CommandContext(t.Context(), "go", "build", "-C", source, "-ldflags=-s -w", "-o", path, program)
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("%s: %v\n%s", build, err, out)
 	}
-	return application(path)
+	return path
 }
 
 // run runs the test application, and waits for it to exit. `phase` is the application's subcommand.
@@ -147,11 +153,13 @@ func (b *balancer) finishApplication(effects map[string]string) {
 func TestReplica_BesideOneOfTheLastRelease_SharesJobsMailAndOutbox(t *testing.T) {
 	testkit.Long(t)
 	t.Parallel()
-	source := releasedSource(t, lastOf(releases(t))[0])
-	earlier, present := buildApplication(t, source), buildApplication(t, todaysSource(t))
-	for _, pair := range []struct{ web, working application }{{earlier, present}, {present, earlier}} {
-		url := servers.SharedPostgres(t).Database(t)
-		web, working := pair.web.start(t, "web", url), pair.working.start(t, "begin", url)
+	earlier, present := buildApplication(t, releasedSource(t)), buildApplication(t, todaysSource(t))
+	for first, second := range map[string]string{"web": "begin", "begin": "web"} {
+		// The last release starts first, since it can't join a store that only today's balancers use.
+		url, replicas := servers.SharedPostgres(t).Database(t), map[string]*balancer{}
+		replicas[first] = earlier.start(t, first, url)
+		replicas[second] = present.start(t, second, url)
+		web, working := replicas["web"], replicas["begin"]
 		db := installOutbox(t, today(t), url)
 		must(db.Exec(t.Context(), `SELECT reparto_outbox.enqueue('order', '"done"', '{"task_id":"committed"}')`))(t)
 		working.WaitLine("^effect committed ship")

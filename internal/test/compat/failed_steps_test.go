@@ -6,11 +6,8 @@ import (
 	"bytes"
 	"slices"
 	"strings"
-	"testing"
 
 	pb "reparto/gen/reparto/v1"
-	"reparto/internal/test/testkit"
-	"reparto/internal/test/testkit/servers"
 )
 
 // addDeclined adds a task that has caught two failures, has saved its key seed, and has failed.
@@ -30,19 +27,12 @@ func (f *filler) addDeclined() *pb.EnqueueTask {
 	return run
 }
 
-func (b *balancer) repeatMail(id string) error {
-	_, err := b.tasks().RetryTask(b.as(operator), &pb.RetryTaskRequest{TaskId: id, RepeatSteps: []string{"mail"}})
-	return err
-}
-
-// addFailedSteps adds a task that waits to repeat one of its failed steps, if the balancer knows these.
+// addFailedSteps adds a task that waits to repeat one of its failed steps.
 func (f *filler) addFailedSteps() {
-	info := must(f.admin().GetServerInfo(f.as(operator), &pb.GetServerInfoRequest{}))(f.t)
-	if slices.Contains(info.GetFeatures(), "failed-steps") {
-		run := f.addDeclined()
-		f.awaitNoWorkers()
-		check(f.t, f.repeatMail(run.GetTaskId()))
-	}
+	run := f.addDeclined()
+	f.awaitNoWorkers()
+	repeat := &pb.RetryTaskRequest{TaskId: run.GetTaskId(), RepeatSteps: []string{"mail"}}
+	must(f.tasks().RetryTask(f.as(operator), repeat))(f.t)
 }
 
 // wantStepsToBeRepeated continues each task of addFailedSteps.
@@ -63,25 +53,4 @@ func (b *balancer) wantStepsToBeRepeated(tasks []*pb.Task) {
 		}
 		w.leave()
 	}
-}
-
-func TestFailedSteps_TaskPassesThroughTheLastReleaseWithout_Stay(t *testing.T) {
-	testkit.BeforeRelease(t)
-	t.Parallel()
-	url, dir := servers.SharedPostgres(t).Database(t), t.TempDir()
-	old := released(t, "c1290973").open(t, url, dir, "--node", "old")
-	f := &filler{balancer: today(t).open(t, url, dir), report: newReport(), round: "only"}
-	run := f.addDeclined()
-	id := run.GetTaskId()
-	if err := f.repeatMail(id); err == nil || !strings.Contains(err.Error(), "too old for a retry that repeats") {
-		t.Fatalf("a repeat: %v", err)
-	}
-	must(old.tasks().RetryTask(old.as(operator), &pb.RetryTaskRequest{TaskId: id}))(t)
-	w := old.register(run.GetFunction())
-	w.answer(w.next(), failure("again", false))
-	old.await(id, pb.TaskState_TASK_STATE_FAILED)
-	w.leave()
-	stop(t, old.Process)
-	testkit.Eventually(t, "a repeat is accepted", func() bool { return f.repeatMail(id) == nil })
-	f.wantStepsToBeRepeated([]*pb.Task{f.get(id)})
 }

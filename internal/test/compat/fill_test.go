@@ -5,7 +5,6 @@ package compat
 import (
 	"bytes"
 	"fmt"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -32,29 +31,23 @@ func write(t *testing.T, by programs, k kind, dir string) (version int) {
 	t.Helper()
 	location := k.create(t, dir)
 	f := &filler{balancer: by.open(t, location, dir), report: newReport(), round: "early"}
-	f.addTasks(by.hasFlag(t, "--blobs"))
+	f.addTasks()
 	// After a clean stop and a kill, each kind of task is both in the store's tables and in its log.
 	stop(t, f.Process)
-	var small []string
-	if by.hasFlag(t, "--max-warm-tasks") {
-		small = []string{"--max-warm-tasks", "200"}
-	}
-	f.balancer, f.round = by.open(t, location, dir, small...), "late"
-	f.addTasks(by.hasFlag(t, "--blobs"))
+	f.balancer, f.round = by.open(t, location, dir, "--max-warm-tasks", "200"), "late"
+	f.addTasks()
 	f.addSettings()
 	f.addSchedules()
 	running := f.add(shop, f.detailed("running"))
 	f.report.running = f.register(running.Function).next()
-	if small != nil {
-		f.addBacklog()
-	}
+	f.addBacklog()
 	f.report.contents = f.contents()
 	f.Kill()
 	f.report.save(t, dir)
 	return k.save(t, by, location, dir)
 }
 
-// filler fills the store of a balancer of any version.
+// filler fills the store of a balancer, of the last release or of today.
 type filler struct {
 	*balancer
 	report *report
@@ -92,17 +85,12 @@ func (f *filler) delayed() *pb.EnqueueTask {
 	return task
 }
 
-// add enqueues a task, and records the request without the options that the balancer ignored.
+// add enqueues a task, and records the request.
 func (f *filler) add(principal string, task *pb.EnqueueTask) *pb.EnqueueTask {
 	f.t.Helper()
 	answer := f.enqueue(principal, task)
 	if answer.Error != nil {
 		f.t.Fatalf("enqueue %s: %v", task.TaskId, answer.Error)
-	}
-	stored := f.get(answer.TaskId)
-	task.Key = stored.Key
-	if stored.OnFinish == nil {
-		task.OnFinish = nil
 	}
 	if task.TaskId != "" {
 		requests := f.report.requests[principal]
@@ -130,7 +118,7 @@ func failure(message string, retry bool) *pb.TaskResult {
 	}}
 }
 
-func (f *filler) addTasks(blobs bool) {
+func (f *filler) addTasks() {
 	f.addWaitingTasks()
 	f.addAttemptedTasks()
 	f.addGraphs()
@@ -141,9 +129,10 @@ func (f *filler) addTasks(blobs bool) {
 	f.addFailedSteps()
 	f.addRepaired()
 	f.addOverlapped()
-	if !blobs {
-		return
-	}
+	f.addBlobs()
+}
+
+func (f *filler) addBlobs() {
 	for _, name := range []string{"blob-queued", "blob-succeeded"} {
 		task := f.detailed(name)
 		task.Payload = nil
@@ -193,9 +182,6 @@ func (f *filler) addWaitingTasks() {
 	late := f.plain("expired")
 	late.TimeToLive = durationpb.New(time.Millisecond)
 	f.await(f.add(shop, late).TaskId, expired)
-
-	// Only the first versions accept such a name.
-	f.enqueue(shop, &pb.EnqueueTask{Function: "_reserved", TaskId: f.round + ".reserved"})
 }
 
 func (f *filler) addAttemptedTasks() {
@@ -226,11 +212,8 @@ func (f *filler) addAttemptedTasks() {
 	f.await(lost.TaskId, queued)
 }
 
-// addGraphs adds tasks with dependencies in each of their states, if the balancer knows such tasks.
+// addGraphs adds tasks with dependencies in each of their states.
 func (f *filler) addGraphs() {
-	if info := must(f.admin().GetServerInfo(f.as(operator), &pb.GetServerInfoRequest{}))(f.t); !slices.Contains(info.Features, "after") {
-		return
-	}
 	add := func(name string, after *pb.After, dependencies ...string) string {
 		task := f.detailed(name)
 		if task.After = after; after.Pipe {
@@ -257,11 +240,8 @@ func storedOutput() []*pb.OutputItem {
 	}
 }
 
-// addOutput adds a finished and an unfinished task with output, if the balancer takes that.
+// addOutput adds a finished and an unfinished task with output.
 func (f *filler) addOutput() {
-	if info := must(f.admin().GetServerInfo(f.as(operator), &pb.GetServerInfoRequest{}))(f.t); !slices.Contains(info.Features, "output") {
-		return
-	}
 	for state, answer := range map[pb.TaskState]*pb.TaskResult{succeeded: {}, scheduled: failure("later", true)} {
 		w := f.register(f.add(shop, f.detailed("output-"+state.String())).Function)
 		a, items := w.next(), storedOutput()
@@ -295,7 +275,6 @@ func (f *filler) addSettings() {
 			OnLimit:    pb.OnLimit_ON_LIMIT_WAIT, Admit: pb.Admit_ADMIT_WOULD_MEET_DEADLINE,
 		},
 		"limited-and-idle": {KeyMaxRunning: 1, OnLimit: pb.OnLimit_ON_LIMIT_KEEP_LATEST},
-		// Earlier versions ignore the fields of these.
 		"ordered-and-idle": {
 			Scope: pb.Scope_SCOPE_CLUSTER, KeyOrder: pb.KeyOrder_KEY_ORDER_STRICT,
 			KeyMaxRunningFor: []*pb.KeyMaxRunning{{Pattern: "gold-*", MaxRunning: 4}},
@@ -305,18 +284,15 @@ func (f *filler) addSettings() {
 		"balanced-and-idle":  {MaxRunning: 1, Balance: pb.Balance_BALANCE_BY_KEY, MaxWait: minute},
 		"with-defaults":      {MaxRunning: 1, DefaultMaxAttempts: 5, DefaultAttemptTimeout: minute, DefaultRetention: durationpb.New(time.Hour)},
 	} {
-		f.knows(f.admin().SetFunctionLimits(f.as(operator), &pb.SetFunctionLimitsRequest{Function: function, Limits: limits}))
+		must(f.admin().SetFunctionLimits(f.as(operator), &pb.SetFunctionLimitsRequest{Function: function, Limits: limits}))(f.t)
 	}
 }
 
 // addSchedules adds schedules that have no further tick for decades.
 func (f *filler) addSchedules() {
-	if !f.knows(f.schedules().ListSchedules(f.as(operator), &pb.ListSchedulesRequest{})) {
-		return
-	}
 	put := func(s *pb.Schedule) {
 		s.Task = f.detailed(s.ScheduleId)
-		s.Task.TaskId, s.Task.Manual = "", s.ScheduleId == "paused" // earlier versions ignore that
+		s.Task.TaskId, s.Task.Manual = "", s.ScheduleId == "paused"
 		must(f.schedules().PutSchedule(f.as(operator), &pb.PutScheduleRequest{Schedule: s}))(f.t)
 	}
 	trigger := func(id string) string {

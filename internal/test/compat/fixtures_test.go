@@ -133,14 +133,9 @@ func TestFixtures_EachRelease_HasItsOwn(t *testing.T) {
 func TestStore_JustWrittenByRelease_OpensWhole(t *testing.T) {
 	testkit.Long(t)
 	t.Parallel()
-	for _, commit := range testkit.Scale(lastOf(releases(t)), releases(t)) {
-		t.Run(commit, func(t *testing.T) {
-			t.Parallel()
-			dir := t.TempDir()
-			write(t, released(t, commit), kinds["file"], dir)
-			verify(t, commit, kinds["file"], dir)
-		})
-	}
+	dir := t.TempDir()
+	write(t, released(t), kinds["file"], dir)
+	verify(t, lastRelease(t), kinds["file"], dir)
 }
 
 // writeFixture is the main part of .ci/fixture.

@@ -3,8 +3,6 @@
 package compat
 
 import (
-	"archive/zip"
-	"bytes"
 	"errors"
 	"flag"
 	"fmt"
@@ -40,17 +38,23 @@ func sdksIn(source string) []sdk { return []sdk{{"go", source}, {"python", sourc
 
 func todaysSource(t *testing.T) string { return must(filepath.Abs("../../.."))(t) }
 
-// start starts a program in a phase. It skips the test if this machine can't run it.
+// start starts a program of testdata/halfdone in a phase.
 func (s sdk) start(t *testing.T, b *balancer, name, phase string) *testkit.Process {
 	t.Helper()
-	program := must(filepath.Abs("testdata/halfdone/" + name))(t)
+	return s.startProgram(t, b, "halfdone/"+name, phase)
+}
+
+// startProgram starts the program at this path below testdata. It skips the test if this machine can't run it.
+func (s sdk) startProgram(t *testing.T, b *balancer, path, phase string) *testkit.Process {
+	t.Helper()
+	program := must(filepath.Abs("testdata/" + path))(t)
 	var c *exec.Cmd
 	switch s.language {
 	case "go":
 		c = exec.CommandContext(t.Context(), "go", "run", program+".go", b.address, phase)
 		c.Dir = s.source
 	case "python":
-		c = exec.CommandContext(t.Context(), python(t, name), "-B", program+".py", b.address, phase)
+		c = exec.CommandContext(t.Context(), python(t, filepath.Base(path)), "-B", program+".py", b.address, phase)
 		c.Env = append(os.Environ(), "PYTHONPATH="+filepath.Join(s.source, "sdk/python"))
 	case "node":
 		c = exec.CommandContext(t.Context(), testkit.Program(t, "node"), program+".mjs", b.address, phase)
@@ -222,7 +226,7 @@ func TestRuns_BegunByTheSDKsOfARelease_FinishWithoutRepeats(t *testing.T) {
 	for _, path := range fixtures(t, "runs-*") {
 		commit := strings.TrimSuffix(path[strings.LastIndex(path, "-")+1:], ".zip")
 		stores := []string{"file", "postgres", "archive"}
-		if !slices.Contains(lastOf(releases(t)), commit) {
+		if commit != lastRelease(t) {
 			stores = testkit.Scale(stores[:1], stores)
 		}
 		for _, name := range stores {
@@ -241,23 +245,17 @@ func TestRuns_BegunByTheSDKsOfARelease_FinishWithoutRepeats(t *testing.T) {
 	}
 }
 
-// Balancers are upgraded before workers, so older workers continue runs on today's. Python stands for all
-// SDKs here, because its source needs no build.
-func TestRuns_OlderWorkerWithTodaysBalancer_FinishWithoutRepeats(t *testing.T) {
+// Balancers are upgraded before workers, so the last release's workers continue runs on today's.
+func TestRuns_SDKsOfTheLastReleaseWithTodaysBalancer_FinishWithoutRepeats(t *testing.T) {
 	testkit.Long(t)
 	t.Parallel()
-	for _, commit := range testkit.Scale(lastOf(releases(t)), releasesWithSteps(t)) {
-		t.Run(commit, func(t *testing.T) {
+	source, commit := releasedSource(t), lastRelease(t)
+	dir := filepath.Join(unpack(t, fixtures(t, "runs-*-"+commit)[0]), "file")
+	b := today(t).openForRuns(t, fileIn(t, dir), dir)
+	for _, s := range sdksIn(source) {
+		t.Run(s.language, func(t *testing.T) {
 			t.Parallel()
-			released(t, commit) // a clone that has built the releases has their history
-			old := sdk{"python", t.TempDir()}
-			export := exec.CommandContext(t.Context(), "git", "archive", "--format", "zip", commit, "sdk/python/reparto")
-			export.Dir = todaysSource(t)
-			packed := must(export.Output())(t)
-			check(t, os.CopyFS(old.source, must(zip.NewReader(bytes.NewReader(packed), int64(len(packed))))(t)))
-
-			dir := filepath.Join(unpack(t, fixtures(t, "runs-*-"+commit)[0]), "file")
-			old.finishAll(t, today(t).openForRuns(t, fileIn(t, dir), dir), commit)
+			s.finishAll(t, b, commit)
 		})
 	}
 }

@@ -1,7 +1,7 @@
 //go:build unix
 
-// Package compat tests that the data and the programs of earlier releases work with today's
-// programs. docs/internals/releases.md says how to add a release or a stored format.
+// Package compat tests that the data of all releases, and the programs of the last one, work with today's
+// balancer. docs/internals/releases.md says how to add a release or a stored format.
 package compat
 
 import (
@@ -42,8 +42,12 @@ func releases(t *testing.T) (commits []string) {
 	return commits
 }
 
-// lastOf returns the last release. A landing has the programs of only that one.
-func lastOf(commits []string) []string { return commits[len(commits)-1:] }
+// lastRelease returns the commit of the last release.
+func lastRelease(t *testing.T) string {
+	t.Helper()
+	all := releases(t)
+	return all[len(all)-1]
+}
 
 // programs is a directory with the programs of one version.
 type programs string
@@ -53,21 +57,20 @@ func today(t *testing.T) programs {
 	return programs(filepath.Dir(binaries.Path(t, "balancer")))
 }
 
-// released returns the programs of a release, which .ci/compat builds. Without them, the test
-// is skipped.
-func released(t *testing.T, commit string) programs {
+// released returns the programs of the last release, which .ci/compat builds. Without them, the test is skipped.
+func released(t *testing.T) programs {
 	t.Helper()
 	dir := os.Getenv("REPARTO_TEST_RELEASES")
 	if dir == "" {
 		testkit.Missing(t, "releases", errors.New("REPARTO_TEST_RELEASES is not set: run .ci/compat"))
 	}
-	return programs(filepath.Join(dir, commit))
+	return programs(filepath.Join(dir, lastRelease(t)))
 }
 
-// releasedSource returns the directory from which a release's programs were built. Go would compile a copy once more.
-func releasedSource(t *testing.T, commit string) string {
+// releasedSource returns the directory from which those programs were built. Go would compile a copy once more.
+func releasedSource(t *testing.T) string {
 	t.Helper()
-	return filepath.Join(filepath.Dir(string(released(t, commit))), "src-"+commit)
+	return filepath.Join(filepath.Dir(string(released(t))), "src-"+lastRelease(t))
 }
 
 func (p programs) command(name string, args ...string) *exec.Cmd {
@@ -77,16 +80,6 @@ func (p programs) command(name string, args ...string) *exec.Cmd {
 func (p programs) start(t *testing.T, name string, args ...string) *testkit.Process {
 	t.Helper()
 	return testkit.Start(t, p.command(name, args...))
-}
-
-// hasFlag reports whether the balancer of this version has a flag.
-func (p programs) hasFlag(t *testing.T, name string) bool {
-	t.Helper()
-	help, err := p.command("balancer", "--help-all").CombinedOutput()
-	if err != nil { // older versions list all flags with --help
-		help = must(p.command("balancer", "--help").CombinedOutput())(t)
-	}
-	return strings.Contains(string(help), name+" ")
 }
 
 // balancer is a running balancer, and a connection to it.

@@ -13,6 +13,9 @@ import (
 	"reparto/internal/test/testkit"
 )
 
+// firstThatMerges is the commit of 0.10.0, the first release that merges node journals.
+const firstThatMerges = "1a9d0422"
+
 // fewWarmTasks leaves most of a backlog cold.
 var fewWarmTasks = []string{"--max-warm-tasks", "100"}
 
@@ -25,7 +28,7 @@ func TestFixtures_EachReleaseThatMerges_HasAMergedJournal(t *testing.T) {
 			return
 		}
 		all := releases(t)
-		for _, commit := range all[slices.Index(all, lastWithoutMerges)+1:] {
+		for _, commit := range all[slices.Index(all, firstThatMerges):] {
 			if len(fixtures(t, "merged-*-"+commit)) == 0 {
 				t.Errorf("a fixture is missing: run .ci/fixture %s merged", commit)
 			}

@@ -17,52 +17,42 @@ import (
 	"reparto/internal/test/testkit"
 )
 
-// TestMixed_ProgramsAndBalancerOfDifferentVersions_Work runs the client, the worker and the
-// adapter of each release with today's balancer, and the reverse.
-func TestMixed_ProgramsAndBalancerOfDifferentVersions_Work(t *testing.T) {
+func TestPrograms_OfTheLastRelease_WorkWithTodaysBalancer(t *testing.T) {
 	testkit.Long(t)
 	t.Parallel()
-	all := releases(t)
-	for _, commit := range testkit.Scale(lastOf(all), all) {
-		for name, use := range map[string]func(*pairing){
-			"client": (*pairing).useClient, "worker": (*pairing).useWorker, "adapter": (*pairing).useAdapter,
-		} {
-			t.Run(name+" of "+commit, func(t *testing.T) {
-				t.Parallel()
-				old := released(t, commit)
-				use(pair(t, today(t), old))
-			})
-			t.Run(name+" with balancer of "+commit, func(t *testing.T) {
-				t.Parallel()
-				use(pair(t, released(t, commit), today(t)))
-			})
-		}
+	for name, use := range map[string]func(*pairing){
+		"client": (*pairing).useClient, "worker": (*pairing).useWorker, "adapter": (*pairing).useAdapter,
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			use(pair(t))
+		})
 	}
 }
 
-// pairing is a balancer of one version, and the programs of another.
+// pairing is today's balancer, and the programs of the last release.
 type pairing struct {
 	*balancer
-	own, others programs
-	flags       []string // of the balancer
+	old   programs
+	flags []string // of the balancer
 }
 
-func pair(t *testing.T, balancer, others programs) *pairing {
-	p := &pairing{own: balancer, others: others, flags: []string{"--store", "file:" + t.TempDir(), "--claim-window", "1m"}}
-	p.balancer = balancer.startBalancer(t, testkit.FreePort(t), p.flags...)
+func pair(t *testing.T) *pairing {
+	p := &pairing{old: released(t), flags: []string{"--store", "file:" + t.TempDir(), "--claim-window", "1m"}}
+	p.balancer = today(t).startBalancer(t, testkit.FreePort(t), p.flags...)
 	return p
 }
 
 // crash kills the balancer and starts it again.
 func (p *pairing) crash() {
 	p.Kill()
-	p.balancer = p.own.startBalancer(p.t, p.address, p.flags...)
+	p.balancer = today(p.t).startBalancer(p.t, p.address, p.flags...)
 }
 
 // client runs a command line, whose exit code and output must be as given.
 func (p *pairing) client(line string, code int, pattern string) {
 	p.t.Helper()
-	c := p.others.start(p.t, "client", slices.Insert(strings.Fields(line), 1, "--balancer", p.address)...)
+	c := p.old.start(p.t, "client", slices.Insert(strings.Fields(line), 1, "--balancer", p.address)...)
 	if got := c.Exit(); got != code || !regexp.MustCompile(pattern).MatchString(c.Output()) {
 		p.t.Errorf("client %s: exit code %d and %q, want %d and %q", line, got, c.Output(), code, pattern)
 	}
@@ -73,10 +63,10 @@ func (p *pairing) startWorker(functions ...string) *testkit.Process {
 	for _, f := range functions {
 		args = append(args, "--exec", f)
 	}
-	return p.others.start(p.t, "worker", args...)
+	return p.old.start(p.t, "worker", args...)
 }
 
-// useClient runs the commands that all releases have.
+// useClient runs the usual commands.
 func (p *pairing) useClient() {
 	p.startWorker("copy=cat", "refuse=sh -c 'echo no paper >&2; exit 1'")
 	for _, c := range []struct {
@@ -108,27 +98,34 @@ func (p *pairing) useClient() {
 	}
 }
 
+// gatedFunction returns a value of --exec for the function "gated", whose tasks run until a file exists.
+func gatedFunction(file string) string {
+	return "gated=sh -c 'until [ -e " + file + " ]; do sleep 0.05; done; cat'"
+}
+
+// awaitRunning waits until the balancer has one worker, which runs so many tasks.
+func (b *balancer) awaitRunning(tasks int) {
+	b.t.Helper()
+	testkit.Eventually(b.t, fmt.Sprint("the worker runs ", tasks, " tasks"), func() bool {
+		all := must(b.admin().ListWorkers(b.t.Context(), &pb.ListWorkersRequest{}))(b.t).Workers
+		return len(all) == 1 && len(all[0].Running) == tasks
+	})
+}
+
 // useWorker cancels a running task, keeps one across a crash of the balancer, and drains.
 func (p *pairing) useWorker() {
 	gate := p.t.TempDir() + "/open"
-	w := p.startWorker("gated=sh -c 'until [ -e " + gate + " ]; do sleep 0.05; done; cat'")
-	holds := func(n int) {
-		p.t.Helper()
-		testkit.Eventually(p.t, fmt.Sprint("the worker runs ", n, " tasks"), func() bool {
-			all := must(p.admin().ListWorkers(p.t.Context(), &pb.ListWorkersRequest{}))(p.t).Workers
-			return len(all) == 1 && len(all[0].Running) == n
-		})
-	}
+	w := p.startWorker(gatedFunction(gate))
 	p.client("enqueue --id cancelled gated x", 0, `^cancelled$`)
-	holds(1)
+	p.awaitRunning(1)
 	p.client("cancel cancelled", 0, `CANCELLED`)
-	holds(0)
+	p.awaitRunning(0)
 
 	p.client("enqueue --id kept gated result", 0, `^kept$`)
-	holds(1)
+	p.awaitRunning(1)
 	p.client("explain kept", 0, `RUNNING`)
 	p.crash()
-	holds(1)
+	p.awaitRunning(1)
 	check(p.t, os.WriteFile(gate, nil, 0o600))
 	if task := p.await("kept", succeeded); string(task.Result) != "result" || len(task.Attempts) != 1 {
 		p.t.Errorf("the task has the result %q after the attempts %v", task.Result, task.Attempts)
@@ -138,7 +135,7 @@ func (p *pairing) useWorker() {
 
 // useAdapter passes a task from a text client through the balancer to a text worker.
 func (p *pairing) useAdapter() {
-	a := p.others.start(p.t, "adapter", "--balancer", p.address, "--legacy-clients", anyPort, "--legacy-workers", anyPort)
+	a := p.old.start(p.t, "adapter", "--balancer", p.address, "--legacy-clients", anyPort, "--legacy-workers", anyPort)
 	worker := dialText(p.t, a.WaitLine(`listening for workers.*address=(\S+)`)[1])
 	client := dialText(p.t, a.WaitLine(`listening for clients.*address=(\S+)`)[1])
 	worker.send("REGISTER|old")

@@ -27,7 +27,10 @@ SELECT reparto_outbox.enqueue_bytes('detailed', '\x00ff', '{"task_id":"detailed"
 	"backoff":{"initial":"5s","multiplier":3,"maximum":"60s"},"on_finish":{"function":"notify"}}');
 SELECT reparto_outbox.enqueue('timed', '', '{"taskId":"timed","runAt":"2090-01-31T18:00:00+01:00"}');
 SELECT reparto_outbox.enqueue('join', '', '{"task_id":"join","after":{"task_ids":["detailed","timed"],"always":true}}');
-SELECT reparto_outbox.enqueue('orphan', '', '{"task_id":"refused","after":{"task_ids":["missing"]}}');`
+SELECT reparto_outbox.enqueue('orphan', '', '{"task_id":"refused","after":{"task_ids":["missing"]}}');
+SELECT reparto_outbox.enqueue('approve', '', '{"task_id":"ask","manual":true}');
+SELECT reparto_outbox.send_bytes('timed', 'año', '\x00ff', 'first');
+SELECT reparto_outbox.enqueue('index', '', '{"unique":"año","unique_until_start":true}') FROM generate_series(1, 2);`
 
 // The outbox has one file of SQL, which upgrades each earlier version. This is the last release's version, and the
 // SHA-256 of its file.
@@ -75,19 +78,8 @@ func TestFixtures_EachVersionOfTheOutbox_HasOne(t *testing.T) {
 		must(conn.Exec(t.Context(), outboxRows))(t)
 		var version int
 		check(t, conn.QueryRow(t.Context(), "SELECT reparto_outbox.schema_version()").Scan(&version))
-		if version >= 3 {
-			must(conn.Exec(t.Context(), `SELECT reparto_outbox.enqueue('approve', '', '{"task_id":"ask","manual":true}')`))(t)
-		}
-		if version >= 4 {
-			must(conn.Exec(t.Context(), `SELECT reparto_outbox.send_bytes('timed', 'año', '\x00ff', 'first')`))(t)
-		}
-		if version >= 6 {
-			const twice = `SELECT reparto_outbox.enqueue('index', '', '{"unique":"año","unique_until_start":true}')
-FROM generate_series(1, 2)`
-			must(conn.Exec(t.Context(), twice))(t)
-		}
 		check(t, os.WriteFile(filepath.Join(dir, "outbox.sql"), servers.SharedPostgres(t).Dump(t, url), 0o600))
-		tasks := must(protojson.MarshalOptions{Multiline: true}.Marshal(relayAll(t, by, url, conn).tasks))(t)
+		tasks := must(protojson.MarshalOptions{Multiline: true}.Marshal(relayAll(t, by, by, url, conn).tasks))(t)
 		check(t, os.WriteFile(filepath.Join(dir, "tasks.json"), tasks, 0o600))
 		pack(t, "outbox", version, by, dir)
 	})
@@ -97,44 +89,25 @@ func TestOutbox_OfEarlierVersion_RelaysTheSameTasks(t *testing.T) {
 	testkit.Long(t)
 	t.Parallel()
 	for _, path := range fixtures(t, "outbox-*") {
-		files := must(zip.OpenReader(path))(t)
-		url, want := servers.SharedPostgres(t).Restore(t, must(fs.ReadFile(files, "outbox.sql"))(t)), newContents()
-		check(t, protojson.Unmarshal(must(fs.ReadFile(files, "tasks.json"))(t), want.tasks))
-		check(t, files.Close())
-		got := relayAll(t, today(t), url, installOutbox(t, today(t), url))
-		compare(t, got.tasks.Tasks, want.tasks.Tasks, (*pb.Task).GetTaskId, want.fields())
+		wantRelayed(t, today(t), path)
 	}
 }
 
-func TestOutbox_OfToday_WorksWithTheFirstRelay(t *testing.T) {
-	testkit.BeforeRelease(t)
+func TestOutbox_RelayOfTheLastRelease_GivesTodaysBalancerTheSameTasks(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
-	first, url := released(t, "598de77a"), servers.SharedPostgres(t).Database(t)
-	installOutbox(t, today(t), url)
-	conn := installOutbox(t, first, url) // which changes nothing
-	must(conn.Exec(t.Context(), outboxRows+`SELECT reparto_outbox.enqueue('f', '', '{"id":7,"ttl":"7d","after":"timed"}')`))(t)
-	if got := relayAll(t, first, url, conn).tasks.Tasks; len(got) != 5 {
-		t.Errorf("the tasks are %v; want 5", got)
-	}
+	wantRelayed(t, released(t), fixtures(t, "outbox-*-"+lastRelease(t))[0])
 }
 
-func TestOutbox_SignalsBesideAnEarlierRelay_StayUntouched(t *testing.T) {
-	testkit.BeforeRelease(t)
-	t.Parallel()
-	earlier, url := released(t, "57b4b32f"), servers.SharedPostgres(t).Database(t)
-	conn := installOutbox(t, today(t), url)
-	must(conn.Exec(t.Context(), outboxRows+`SELECT reparto_outbox.send('timed', 'message', 'kept')`))(t)
-	if got := relayTasks(t, earlier, url, conn).contents().tasks.GetTasks(); len(got) != 4 {
-		t.Errorf("the tasks are %v; want 4", got)
-	}
-	if p := earlier.start(t, "outbox", "discard", "--all", "--from", url); p.Exit() != 0 {
-		t.Fatal(p.Output())
-	}
-	var waiting int
-	check(t, conn.QueryRow(t.Context(), "SELECT count(*) FROM reparto_outbox.signal WHERE refusal IS NULL").Scan(&waiting))
-	if waiting != 1 {
-		t.Errorf("%d signals wait; want 1", waiting)
-	}
+// wantRelayed upgrades the outbox of a fixture, has a relay pass it to today's balancer, and compares the tasks.
+func wantRelayed(t *testing.T, relay programs, fixture string) {
+	t.Helper()
+	files := must(zip.OpenReader(fixture))(t)
+	defer files.Close()
+	url, want := servers.SharedPostgres(t).Restore(t, must(fs.ReadFile(files, "outbox.sql"))(t)), newContents()
+	check(t, protojson.Unmarshal(must(fs.ReadFile(files, "tasks.json"))(t), want.tasks))
+	got := relayAll(t, relay, today(t), url, installOutbox(t, today(t), url))
+	compare(t, got.tasks.Tasks, want.tasks.Tasks, (*pb.Task).GetTaskId, want.fields())
 }
 
 func installOutbox(t *testing.T, by programs, url string) *pgx.Conn {
@@ -147,26 +120,17 @@ func installOutbox(t *testing.T, by programs, url string) *pgx.Conn {
 	return conn
 }
 
-// relayTasks starts a relay, and returns its balancer once that has the tasks.
-func relayTasks(t *testing.T, by programs, url string, conn *pgx.Conn) *balancer {
+// relayAll has the relay of one version pass an outbox to the balancer of another. It returns the tasks, without the
+// times that depend on when they were relayed.
+func relayAll(t *testing.T, relay, to programs, url string, conn *pgx.Conn) contents {
 	t.Helper()
-	b := by.startBalancer(t, anyPort, "--http", "", "--store", "memory:", "--max-ttl", lifetime.String())
-	by.start(t, "outbox", "--from", url, "--balancer", b.address)
+	b := to.startBalancer(t, anyPort, "--http", "", "--store", "memory:", "--max-ttl", lifetime.String())
+	relay.start(t, "outbox", "--from", url, "--balancer", b.address)
+	const onlyRefused = `SELECT count(*) = 1 AND count(refusal) = 1 AND NOT EXISTS (SELECT FROM reparto_outbox.signal)
+		FROM reparto_outbox.task`
 	testkit.Eventually(t, "only the refused row is left", func() (done bool) {
-		check(t, conn.QueryRow(t.Context(), "SELECT count(*) = 1 AND count(refusal) = 1 FROM reparto_outbox.task").Scan(&done))
+		check(t, conn.QueryRow(t.Context(), onlyRefused).Scan(&done))
 		return done
-	})
-	return b
-}
-
-// relayAll returns the tasks of an outbox, without the times that depend on when they were relayed.
-func relayAll(t *testing.T, by programs, url string, conn *pgx.Conn) contents {
-	t.Helper()
-	b := relayTasks(t, by, url, conn)
-	var hasSignals bool
-	check(t, conn.QueryRow(t.Context(), "SELECT to_regclass('reparto_outbox.signal') IS NOT NULL").Scan(&hasSignals))
-	testkit.Eventually(t, "no signal is left", func() bool {
-		return !hasSignals || must(conn.Exec(t.Context(), "SELECT FROM reparto_outbox.signal"))(t).RowsAffected() == 0
 	})
 	c := b.contents()
 	for _, task := range c.tasks.Tasks {

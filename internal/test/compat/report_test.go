@@ -71,10 +71,8 @@ func (b *balancer) contents() contents {
 			break
 		}
 	}
-	if all, err := b.schedules().ListSchedules(b.as(operator), &pb.ListSchedulesRequest{}); b.knows(all, err) {
-		for _, s := range all.Schedules {
-			c.schedules.Schedules = append(c.schedules.Schedules, b.schedule(s.ScheduleId))
-		}
+	for _, s := range must(b.schedules().ListSchedules(b.as(operator), &pb.ListSchedulesRequest{}))(b.t).Schedules {
+		c.schedules.Schedules = append(c.schedules.Schedules, b.schedule(s.ScheduleId))
 	}
 	for _, f := range must(b.admin().ListFunctions(b.as(operator), &pb.ListFunctionsRequest{PageSize: 1000}))(b.t).Functions {
 		if f.Paused || proto.Size(f.Limits) > 0 {

@@ -5,12 +5,10 @@ package compat
 import (
 	"bytes"
 	"slices"
-	"strings"
 	"testing"
 
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/test/testkit"
-	"reparto/internal/test/testkit/servers"
 )
 
 func (b *balancer) sendSignal(id, value string) error {
@@ -19,12 +17,8 @@ func (b *balancer) sendSignal(id, value string) error {
 }
 
 // addSignals adds a run with a clean-up, which has taken one signal, has not read another, and waits
-// for a third, if the balancer knows signals.
+// for a third.
 func (f *filler) addSignals() {
-	info := must(f.admin().GetServerInfo(f.as(operator), &pb.GetServerInfoRequest{}))(f.t)
-	if !slices.Contains(info.GetFeatures(), "signals") {
-		return
-	}
 	run := f.add(shop, f.detailed("chat"))
 	w := f.register(run.GetFunction())
 	defer w.leave()
@@ -56,31 +50,6 @@ func (b *balancer) wantSignalsToWake(tasks []*pb.Task) {
 		b.await(a.GetInputs()[0].GetTaskId(), queued)
 		w.leave()
 	}
-}
-
-func TestSignals_BesideTheLastReleaseWithout_AreRefusedByName(t *testing.T) {
-	testkit.BeforeRelease(t)
-	t.Parallel()
-	url, dir := servers.SharedPostgres(t).Database(t), t.TempDir()
-	old := released(t, "57b4b32f").open(t, url, dir, "--node", "old")
-	f := &filler{balancer: today(t).open(t, url, dir), report: newReport(), round: "only"}
-	run := f.add(shop, f.detailed("chat"))
-	if err := f.sendSignal(run.TaskId, "early"); err == nil || !strings.Contains(err.Error(), "too old for a signal") {
-		t.Errorf("a signal: %v", err)
-	}
-	w := f.register(run.Function)
-	a := w.next()
-	cleanUp := &pb.Child{Name: "undo", OnAbort: true, Task: &pb.EnqueueTask{Function: "undo"}}
-	for feature, save := range map[string]*pb.Save{
-		"signals":  {Receive: &pb.Receive{Name: "m", Signal: "message", OrNone: true}},
-		"clean-up": {Children: []*pb.Child{cleanUp}},
-	} {
-		if refusal := w.trySave(a, 1, save).Error; !strings.Contains(refusal.GetMessage(), "needs the feature "+feature) {
-			t.Errorf("%s: %v", feature, refusal)
-		}
-	}
-	stop(t, old.Process)
-	testkit.Eventually(t, "a signal is accepted", func() bool { return f.sendSignal(run.TaskId, "late") == nil })
 }
 
 func TestArchive_RunWaitsForASignal_KeepsItsInbox(t *testing.T) {

@@ -4,7 +4,7 @@ package compat
 
 import pb "reparto/gen/reparto/v1"
 
-// addUnique adds tasks that hold unique values. A balancer before 0.7.0 stores them as ordinary ones.
+// addUnique adds tasks that hold unique values.
 func (f *filler) addUnique() {
 	for _, name := range []string{"unique", "unique-until-start"} {
 		task := f.detailed(name)

@@ -7,7 +7,6 @@ import (
 	"crypto/sha256"
 	"maps"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -26,11 +25,6 @@ func verify(t *testing.T, commit string, k kind, dir string) {
 	b.Kill()
 	if t.Failed() {
 		return
-	}
-	if strings.HasPrefix(location, "postgres:") { // the balancer may not have finished that
-		if migrate := today(t).start(t, "client", "store", "migrate", location); migrate.Exit() != 0 {
-			t.Fatal("the tables can't be changed")
-		}
 	}
 	// These commits did not store the principal of an attempt. With --auth, no worker may claim
 	// such an attempt, and its task runs again.

@@ -38,20 +38,11 @@ func newShell(t *testing.T) *shell {
 		"REPARTO_HTTP=127.0.0.1:0", "REPARTO_LEGACY_CLIENTS=127.0.0.1:0", "REPARTO_LEGACY_WORKERS=127.0.0.1:0",
 		"REPARTO_CONNECT_TIMEOUT=" + testkit.Patience.String(),
 	}}
-	s.installToday()
-	return s
-}
-
-func (s *shell) installToday() { s.install(filepath.Dir(binaries.Path(s.T, "balancer"))) }
-
-// install puts the Reparto programs from `dir` on the shell's PATH, in place of the previous ones. Processes that
-// already run are not affected.
-func (s *shell) install(dir string) {
 	for _, program := range binaries.Programs {
-		link := filepath.Join(s.bin, strings.TrimSuffix("reparto-"+program, "-client"))
-		s.check(os.RemoveAll(link))
-		s.check(os.Symlink(filepath.Join(dir, program), link))
+		name := strings.TrimSuffix("reparto-"+program, "-client")
+		s.check(os.Symlink(binaries.Path(t, program), filepath.Join(bin, name)))
 	}
+	return s
 }
 
 func (s *shell) check(err error) {

@@ -24,7 +24,7 @@ const (
 func (s *site) startAdvised(flagsOfOld ...string) (old balancer, database string) {
 	database = servers.SharedPostgres(s).Database(s)
 	s.flags = slices.Concat(advised, []string{"--store", database})
-	old = s.startBalancer(s.oldProgram, flagsOfOld...)
+	old = s.startBalancer(flagsOfOld...)
 	s.front = servers.NewRelay(s, old.address)
 	s.startAll("worker", s.front.Address)
 	old.WaitLine("worker registered")
@@ -33,7 +33,7 @@ func (s *site) startAdvised(flagsOfOld ...string) (old balancer, database string
 
 // overlap starts the next balancer beside the old one, and directs new connections to it.
 func (s *site) overlap(old balancer) balancer {
-	next := s.startBalancer(s.newProgram, "--outbox")
+	next := s.startBalancer("--outbox")
 	s.awaitSecond(old.address)
 	s.front.Redirect(next.address)
 	return next
@@ -59,7 +59,7 @@ func TestOverlap_FixedName_JobsKeepStartingAndDeploysAndKillsRestartNone(t *test
 		}
 
 		next.Kill()
-		current = s.startBalancer("", "--outbox")
+		current = s.startBalancer("--outbox")
 		s.front.Redirect(current.address)
 		s.awaitShortJobs()
 	}
@@ -92,15 +92,6 @@ func TestOverlap_OldBalancerHasNoRelay_TheNextOneRelays(t *testing.T) {
 	s.awaitRelayed(s.overlap(old), database)
 }
 
-// Release 0.9.0 can't say whether it relays.
-func TestOverlap_OldBalancerIsTooOld_TheNextOneRelaysToo(t *testing.T) {
-	testkit.BeforeRelease(t)
-	t.Parallel()
-	s := &site{TB: t, languages: onlyGo(), drainTimeout: endless, oldProgram: released(t, "0fc7295b")}
-	old, database := s.startAdvised("--outbox")
-	s.awaitRelayed(s.overlap(old), database)
-}
-
 func TestOverlap_OldBalancerFails_TheNextOneRelays(t *testing.T) {
 	testkit.BeforeRelease(t)
 	t.Parallel()
@@ -109,7 +100,7 @@ func TestOverlap_OldBalancerFails_TheNextOneRelays(t *testing.T) {
 			t.Parallel()
 			s := &site{TB: t, languages: onlyGo(), drainTimeout: endless}
 			old, database := s.startAdvised("--outbox")
-			next := s.startBalancer("", "--outbox") // the worker never gets there
+			next := s.startBalancer("--outbox") // the worker never gets there
 			next.WaitLine(leavesOutbox)
 			old.Signal(signal)
 			next.WaitLine(takesOutbox)

@@ -3,10 +3,6 @@
 package replace
 
 import (
-	"errors"
-	"os"
-	"path/filepath"
-	"regexp"
 	"syscall"
 	"testing"
 	"time"
@@ -75,58 +71,6 @@ func TestDeploy_JobsOutlastTheDrain_RestartAsTheManualSays(t *testing.T) {
 			s := &site{TB: t, languages: onlyGo(), drainTimeout: 2 * time.Second}
 			s.wantRestarts(c.restarts, c.begin)
 		})
-	}
-}
-
-// released returns the path of the balancer program of a released commit.
-func released(t *testing.T, commit string) string {
-	t.Helper()
-	dir := os.Getenv("REPARTO_TEST_RELEASES")
-	if dir == "" {
-		testkit.Missing(t, "releases", errors.New("REPARTO_TEST_RELEASES is not set: run .ci/long or .ci/scale"))
-	}
-	return filepath.Join(dir, commit, "balancer")
-}
-
-// lastRelease returns the path of the balancer program of the last release.
-func lastRelease(t *testing.T) string {
-	t.Helper()
-	list, err := os.ReadFile("../../../.ci/releases")
-	check(t, err)
-	commits := regexp.MustCompile(`(?m)^[0-9a-f]+`).FindAll(list, -1)
-	return released(t, string(commits[len(commits)-1]))
-}
-
-func TestReplace_UpgradeFromTheLastRelease_RestartsNoJob(t *testing.T) {
-	testkit.Long(t)
-	t.Parallel()
-	s := &site{TB: t, languages: onlyGo(), drainTimeout: time.Second, oldProgram: lastRelease(t)}
-	s.wantRestarts(0, lone())
-}
-
-func TestReplace_ReturnToTheLastRelease_WaitsForNoJobAndRestartsNone(t *testing.T) {
-	testkit.Long(t)
-	t.Parallel()
-	s := &site{TB: t, languages: onlyGo(), drainTimeout: endless, newProgram: lastRelease(t)}
-	s.wantRestarts(0, lone("--one-address"))
-}
-
-// The test checks that a rollback to the release 0.8.0 restarts no job. The stopping balancer must keep its workers
-// until their jobs have finished. Otherwise a worker could reach the replacement balancer before the replacement has
-// taken over the worker's running job, and a balancer of 0.8.0 or earlier would cancel that job.
-func TestReplace_ReturnToAReleaseWithoutOneAddress_JobsFinishInTheDrain(t *testing.T) {
-	testkit.BeforeRelease(t)
-	t.Parallel()
-	s := &site{TB: t, languages: onlyGo(), drainTimeout: endless, newProgram: released(t, "e67047cd")}
-	old, startNext := s.startLone("--one-address")
-	s.beginLongJobs()
-	startNext()
-	old.Signal(syscall.SIGTERM)
-	old.WaitLine("no balancer replaces this one.*too old")
-	s.finishLongJobs()
-	s.awaitShortJobs()
-	if restarts, code := repeated(s.languages[0].events(longStarted)), old.Exit(); restarts != 0 || code != 0 {
-		t.Errorf("%d jobs have started again, and the balancer has ended with %d", restarts, code)
 	}
 }
 

@@ -17,13 +17,13 @@ type setUp func(*site) (deploy func())
 // inDirectory sets up one balancer with a data directory. The deploy stops the balancer, and then starts it again.
 func inDirectory(s *site) func() {
 	flags := []string{"--grpc", testkit.FreePort(s), "--store", "file:" + s.TempDir()}
-	old := s.startBalancer(s.oldProgram, flags...)
+	old := s.startBalancer(flags...)
 	s.front = servers.NewRelay(s, old.address)
 	s.startAll("worker", s.front.Address)
 	s.startAll("client", s.front.Address)
 	return func() {
 		stop(old.Process)
-		s.startBalancer(s.newProgram, flags...)
+		s.startBalancer(flags...)
 	}
 }
 
@@ -43,7 +43,7 @@ func lone(flagsOfOld ...string) setUp {
 // waits until the first has seen it, and directs new connections to the second.
 func (s *site) startLone(flagsOfOld ...string) (old balancer, startNext func()) {
 	database := servers.SharedPostgres(s).Database(s)
-	old = s.startBalancer(s.oldProgram, append([]string{"--store", database, "--node", "old"}, flagsOfOld...)...)
+	old = s.startBalancer(append([]string{"--store", database, "--node", "old"}, flagsOfOld...)...)
 	s.front = servers.NewRelay(s, old.address)
 	s.startAll("worker", s.front.Address)
 	if slices.Contains(s.flags, "--outbox") {
@@ -52,7 +52,7 @@ func (s *site) startLone(flagsOfOld ...string) (old balancer, startNext func()) 
 		s.startAll("client", s.front.Address)
 	}
 	return old, func() {
-		next := s.startBalancer(s.newProgram, "--store", database, "--node", "new")
+		next := s.startBalancer("--store", database, "--node", "new")
 		s.awaitSecond(old.address)
 		s.front.Redirect(next.address)
 	}
@@ -73,7 +73,7 @@ func several(flags ...string) setUp {
 	return func(s *site) func() {
 		s.flags = slices.Concat(s.flags, flags, []string{"--store", servers.SharedPostgres(s).Database(s)})
 		identity := []string{"--node", "a", "--grpc", testkit.FreePort(s)}
-		a, b := s.startBalancer(s.oldProgram, identity...), s.startBalancer(s.newProgram, "--node", "b")
+		a, b := s.startBalancer(identity...), s.startBalancer("--node", "b")
 		s.awaitSecond(a.address)
 		s.front = servers.NewRelay(s, a.address)
 		s.startAll("worker", a.address)
@@ -85,7 +85,7 @@ func several(flags ...string) setUp {
 			s.front.Redirect(b.address)
 			stop(a.Process)
 			b.WaitLine("tasks adopted")
-			s.startBalancer(s.newProgram, identity...)
+			s.startBalancer(identity...)
 		}
 	}
 }

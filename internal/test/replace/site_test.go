@@ -27,9 +27,6 @@ type site struct {
 	languages    []*language
 	drainTimeout time.Duration
 	flags        []string // passed to every balancer
-	// oldProgram and newProgram are the paths of the balancer's program before and after the deploy. Empty means the
-	// program built from this source.
-	oldProgram, newProgram string
 
 	front *servers.Relay // a TCP proxy that plays the load balancer to which the clients connect
 	file  string         // the long jobs end once this file exists
@@ -41,13 +38,10 @@ type balancer struct {
 	address string
 }
 
-func (s *site) startBalancer(program string, args ...string) (b balancer) {
+func (s *site) startBalancer(args ...string) (b balancer) {
 	s.Helper()
-	if program == "" {
-		program = binaries.Path(s, "balancer")
-	}
 	args = slices.Concat([]string{"--drain-timeout", s.drainTimeout.String()}, s.flags, args)
-	b.Process, b.address = testkit.StartBalancer(s, program, args...)
+	b.Process, b.address = testkit.StartBalancer(s, binaries.Path(s, "balancer"), args...)
 	return b
 }
 

@@ -27,8 +27,8 @@ func Long(t testing.TB) {
 	leaveTo(t, ".ci/long")
 }
 
-// BeforeRelease is like Long, for a test that a landing does not need, such as one with the programs of an older
-// release. Call it in the test function itself: that is how .ci/scale finds the test.
+// BeforeRelease is like Long, for a test that a landing does not need, such as one with a program that takes
+// minutes to build. Call it in the test function itself: that is how .ci/scale finds the test.
 func BeforeRelease(t testing.TB) {
 	t.Helper()
 	leaveTo(t, ".ci/scale")

@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/google/uuid"
@@ -28,8 +29,9 @@ import (
 func TestRollingUpgrade_FromTheLastRelease_NoClientNotices(t *testing.T) {
 	testkit.Long(t)
 	t.Parallel()
-	old, next, database := released(t), today(t), servers.SharedPostgres(t).Database(t)
-	flags := []string{"--store", database, "--link", servers.SharedRabbitMQ(t).URL(""), "--cluster", uuid.NewString()}
+	old, next := released(t), today(t)
+	database, cluster := servers.SharedPostgres(t).Database(t), uuid.NewString()
+	flags := []string{"--store", database, "--link", servers.SharedRabbitMQ(t).URL(""), "--cluster", cluster}
 	a, b := startNode(t, old, "a", flags), startNode(t, old, "b", flags)
 	backlog := append(a.enqueueBacklog(), b.enqueueBacklog()...)
 
@@ -44,7 +46,7 @@ func TestRollingUpgrade_FromTheLastRelease_NoClientNotices(t *testing.T) {
 	}
 	l.proceed()
 	for _, step := range []func(){
-		func() { next.migrate(t, database) },
+		func() { next.migrate(t, database, cluster) },
 		func() { b.replaceBalancer(old) }, // it still starts on the changed tables
 		func() { a.replaceBalancer(next) },
 		func() { a.balancer.wantTodaysCommandRefused() },
@@ -61,7 +63,7 @@ func TestRollingUpgrade_FromTheLastRelease_NoClientNotices(t *testing.T) {
 	for _, task := range backlog {
 		b.wantRepeatToJoin(task)
 	}
-	late := old.start(t, "balancer", "--store", database, "--node", "late",
+	late := old.start(t, "balancer", "--store", database, "--cluster", cluster, "--node", "late",
 		"--grpc", anyPort, "--http", "", "--legacy-clients", "", "--legacy-workers", "")
 	if code := late.Exit(); code != 1 || !strings.Contains(late.Output(), "use a newer balancer") {
 		t.Errorf("the last release starts after the upgrade, with exit code %d: %s", code, late.Output())
@@ -84,7 +86,8 @@ func TestReplace_LoneBalancerOfTheLastRelease_RestartsNoJob(t *testing.T) {
 		return len(must(old.admin().ListNodes(t.Context(), &pb.ListNodesRequest{}))(t).GetNodes()) == 2
 	})
 	front.Redirect(next.address)
-	stop(t, old.Process)
+	old.Signal(syscall.SIGTERM)
+	old.Exit() // with 1, since the job outlasts its drain
 	next.awaitRunning(1)
 	check(t, os.WriteFile(gate, nil, 0o600))
 	if attempts := next.await("long", succeeded).GetAttempts(); len(attempts) != 1 {
@@ -92,9 +95,10 @@ func TestReplace_LoneBalancerOfTheLastRelease_RestartsNoJob(t *testing.T) {
 	}
 }
 
-func (p programs) migrate(t *testing.T, database string) {
+func (p programs) migrate(t *testing.T, database, cluster string) {
 	t.Helper()
-	if migration := p.start(t, "client", "store", "migrate", database); migration.Exit() != 0 {
+	migration := p.start(t, "client", "store", "migrate", "--cluster", cluster, database)
+	if migration.Exit() != 0 {
 		t.Fatal(migration.Output())
 	}
 }

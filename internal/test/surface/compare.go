@@ -1,10 +1,6 @@
 package main
 
 import (
-	"errors"
-	"fmt"
-	"regexp"
-	"slices"
 	"strings"
 )
 
@@ -31,33 +27,4 @@ func setOf(lines []string) map[string]bool {
 		set[line] = true
 	}
 	return set
-}
-
-// judge returns an error for each break that no line of known matches, and for each line that
-// matches no break. A line is "RELEASE PART REGEXP", or a comment; those of other parts are
-// skipped. A break is "RELEASE PART TEXT".
-func judge(known, breaks, parts []string) error {
-	var faults []error
-	breaks = slices.Clone(breaks)
-	for _, line := range known {
-		if strings.HasPrefix(line, "#") {
-			continue
-		}
-		words := strings.SplitN(line, " ", 3)
-		if len(words) < 3 {
-			return fmt.Errorf("%q is not RELEASE PART REGEXP", line)
-		}
-		pattern, err := regexp.Compile("^" + regexp.QuoteMeta(words[0]+" "+words[1]) + " (?:" + words[2] + ")$")
-		if err != nil {
-			return err
-		}
-		n := len(breaks)
-		if breaks = slices.DeleteFunc(breaks, pattern.MatchString); len(breaks) == n && slices.Contains(parts, words[1]) {
-			faults = append(faults, fmt.Errorf("this contradiction does not occur; delete it: %s", line))
-		}
-	}
-	if len(breaks) > 0 {
-		faults = append(faults, fmt.Errorf("programs of a release would break:\n%s", strings.Join(breaks, "\n")))
-	}
-	return errors.Join(faults...)
 }

@@ -1,10 +1,10 @@
-// Command surface compares what a release offers to programs with what today's code offers.
+// Command surface compares what the last release offers to programs with what today's code offers.
 // .ci/surface drives it.
 //
-//	surface programs BINARIES SOURCE SCENARIO...    prints the surface of a version's programs
-//	surface exposed SOURCE PACKAGE...               prints the internal Go types that these packages expose
-//	surface missing OLD NEW                         prints how the surface NEW breaks OLD
-//	surface judge CONTRADICTIONS PART... < BREAKS   fails unless the file lists exactly the breaks
+//	surface programs BINARIES SOURCE SCENARIO          prints the surface of a version's programs
+//	surface exposed SOURCE PACKAGE...                  prints the internal Go types that these packages expose
+//	surface missing OLD NEW                            prints how the surface NEW breaks OLD
+//	surface judge OLD_SOURCE SOURCE PART... < BREAKS   fails unless removed.txt and the changelogs cover the breaks
 //
 // A surface is a list of facts, one per line, such as "client list --limit defaults to 100". A
 // later version may add facts, but must keep all. The exception is a line "! SUBJECT needs X": that
@@ -38,8 +38,8 @@ func main() {
 
 func run(ctx context.Context, args []string, stdin io.Reader) ([]string, error) {
 	switch {
-	case len(args) > 3 && args[0] == "programs":
-		return programFacts(ctx, args[1], args[2], args[3:])
+	case len(args) == 4 && args[0] == "programs":
+		return programFacts(ctx, args[1], args[2], args[3])
 	case len(args) > 2 && args[0] == "exposed":
 		return exposedTypes(ctx, args[1], args[2:])
 	case len(args) == 3 && args[0] == "missing":
@@ -52,19 +52,18 @@ func run(ctx context.Context, args []string, stdin io.Reader) ([]string, error) 
 			return nil, fmt.Errorf("%s has no facts, so nothing could be missing", args[1])
 		}
 		return missing(linesOf(old), linesOf(now)), nil
-	case len(args) > 2 && args[0] == "judge":
-		known, err1 := os.ReadFile(args[1])
-		breaks, err2 := io.ReadAll(stdin)
-		if err := errors.Join(err1, err2); err != nil {
+	case len(args) > 3 && args[0] == "judge":
+		breaks, err := io.ReadAll(stdin)
+		if err != nil {
 			return nil, err
 		}
-		return nil, judge(linesOf(known), linesOf(breaks), args[2:])
+		return judge(os.DirFS(args[1]), os.DirFS(args[2]), args[3:], linesOf(breaks))
 	}
 	return nil, errors.New("wrong arguments: see the package comment")
 }
 
 // programFacts returns the sorted surface of the programs in a directory.
-func programFacts(ctx context.Context, binaries, source string, scenarios []string) ([]string, error) {
+func programFacts(ctx context.Context, binaries, source, scenario string) ([]string, error) {
 	commands, err := readCommands(ctx, binaries)
 	if err != nil {
 		return nil, err
@@ -76,13 +75,11 @@ func programFacts(ctx context.Context, binaries, source string, scenarios []stri
 	for _, c := range commands {
 		facts = append(facts, c.facts()...)
 	}
-	for _, file := range scenarios {
-		observed, err := play(ctx, binaries, file)
-		if err != nil {
-			return nil, fmt.Errorf("%s with the programs in %s: %w", file, binaries, err)
-		}
-		facts = append(facts, observed...)
+	observed, err := play(ctx, binaries, scenario)
+	if err != nil {
+		return nil, fmt.Errorf("%s with the programs in %s: %w", scenario, binaries, err)
 	}
+	facts = append(facts, observed...)
 	slices.Sort(facts)
 	return slices.Compact(facts), nil
 }

@@ -17,23 +17,24 @@ import (
 // stepLimit is how long a line of a scenario may take on a busy machine.
 const stepLimit = time.Minute
 
-// stage is where a scenario runs: a directory, an environment, and the programs in the background.
+// stage is where a scene runs: a directory, an environment, and the programs in the background.
 type stage struct {
 	dir        string
 	env        []string
 	log        *os.File
 	background sync.WaitGroup
-	stop       context.CancelCauseFunc // ends the scenario and its programs
+	stop       context.CancelCauseFunc // ends the scene and its programs
 }
 
 // play runs a scenario with the programs in a directory, and returns what it has observed. Each
 // line is a command for sh, in a copy of the directory "files" beside the scenario:
 //
+//	scene TITLE      begins a scene, which has a new copy and its own addresses
 //	COMMAND          its exit code and the shape of its output are facts
 //	usage COMMAND    likewise, for a command that may exit with 2; otherwise that is an error
 //	table COMMAND    the place of each column in the tables that it prints is a fact
 //	until COMMAND    is repeated until it succeeds
-//	start COMMAND    runs until the scenario ends
+//	start COMMAND    runs until the scene ends
 //
 // $GRPC, $HTTP, $TEXT_CLIENTS, $TEXT_WORKERS and $UNUSED are free addresses on this machine.
 func play(ctx context.Context, binaries, scenario string) (facts []string, err error) {
@@ -41,13 +42,29 @@ func play(ctx context.Context, binaries, scenario string) (facts []string, err e
 	if err != nil {
 		return nil, err
 	}
+	scenes := strings.Split("\n"+string(text), "\nscene ")[1:]
+	if len(scenes) == 0 {
+		return nil, errors.New("it has no scene")
+	}
+	for _, scene := range scenes {
+		title, lines, _ := strings.Cut(scene, "\n")
+		observed, err := playScene(ctx, binaries, filepath.Join(filepath.Dir(scenario), "files"), linesOf([]byte(lines)))
+		if err != nil {
+			return nil, fmt.Errorf("scene %s: %w", title, err)
+		}
+		facts = append(facts, observed...)
+	}
+	return facts, nil
+}
+
+func playScene(ctx context.Context, binaries, files string, lines []string) (facts []string, err error) {
 	s := &stage{}
 	ctx, s.stop = context.WithCancelCause(ctx)
 	defer s.close()
-	if err := s.open(binaries, filepath.Join(filepath.Dir(scenario), "files")); err != nil {
+	if err := s.open(binaries, files); err != nil {
 		return nil, err
 	}
-	for _, line := range linesOf(text) {
+	for _, line := range lines {
 		observed, err := s.step(ctx, line)
 		if err != nil {
 			log, _ := os.ReadFile(s.log.Name()) // it only adds to the error

@@ -17,22 +17,6 @@ func TestMissing_ChangedSurface_ReportsOnlyBreaks(t *testing.T) {
 	}
 }
 
-func TestJudge_Contradictions_MustMatchTheBreaksExactly(t *testing.T) {
-	known := []string{"# why", "r1 go a|b", "r1 python c"}
-	for _, c := range []struct{ breaks, parts, want string }{
-		{"r1 go a,r1 go b,r1 python c", "go python", ""},
-		{"r1 go a", "go", ""},
-		{"r1 go a", "go python", "delete it: r1 python c"},
-		{"r1 go a,r2 go a", "go", "would break:\nr2 go a"},
-		{"r1 go a,r1 go ab", "go", "would break:\nr1 go ab"},
-	} {
-		err := judge(known, strings.Split(c.breaks, ","), strings.Fields(c.parts))
-		if (err == nil) != (c.want == "") || err != nil && !strings.HasSuffix(err.Error(), c.want) {
-			t.Errorf("%s: %v, want %q", c.breaks, err, c.want)
-		}
-	}
-}
-
 func TestFlagsIn_WrappedHelp_GivesTheFacts(t *testing.T) {
 	const help = `Usage:
   client x

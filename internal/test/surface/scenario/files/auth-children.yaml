@@ -1,4 +1,4 @@
-# Every key that the release has added. The token is abc.
+# The token is abc.
 principals:
   - name: operators
     tokens: ["sha256:ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad"]

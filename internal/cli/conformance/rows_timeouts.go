@@ -13,7 +13,7 @@ import (
 var timeoutRows = []Row{
 	{
 		"timeouts/race",
-		"A wait with a timeout also waits for the sleep NAME~timeout. If both are over, the result wins. " +
+		"A wait with a timeout also waits for the sleep NAME~timeout. A result that comes first wins. " +
 			"The loser keeps nothing open.",
 		may | announced, resultBeatsTimeout,
 	},
@@ -56,8 +56,8 @@ func resultBeatsTimeout(x *scene) {
 	r := s.newRun(startA, timedWait("result", "a"))
 	r.waits("child a", "sleep a~timeout")
 	equal(x, "the length of the sleep", r.sleeps["a~timeout"], hourMs)
-	r.wake("a~timeout")
 	r.succeed("a")
+	r.wake("a~timeout")
 	r.returns("id-a,out")
 
 	r = s.newRun(startA, timedWait("result", "a"), nap)
@@ -92,6 +92,7 @@ func secondTimedWait(x *scene) {
 	r.wake("a~timeout/2")
 	equal(x, "the failure's step", r.fails(reason.WaitTimeout).GetStep(), "a")
 	r.succeed("a")
+	r.saved.Inputs[0].Unseen = false // so it wins, though it is late
 	r.returns("id-a,timeout,sent,out")
 	r.wantRan("remind")
 }

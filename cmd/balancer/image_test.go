@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"os"
 	"regexp"
-	"slices"
 	"testing"
 )
 
@@ -19,19 +18,18 @@ func inDockerfile(t *testing.T, pattern string) string {
 	return string(match[1])
 }
 
-func TestInheritedByWorker_CommandOfThisOrAnOlderImage_IsRecognised(t *testing.T) {
+func TestInheritedByWorker_CommandOfTheImage_IsRecognised(t *testing.T) {
 	var command []string
 	if err := json.Unmarshal([]byte(inDockerfile(t, `CMD (.*)`)), &command); err != nil {
 		t.Fatal(err)
 	}
-	current, older := command[1:], slices.Clone(command[1:])
-	older[slices.Index(older, "--default-store")] = "--store"
+	current := command[1:]
 	t.Setenv(workerPodVariable, "")
 	if inheritedByWorker(current) {
 		t.Error("the command starts a worker outside a worker's pod")
 	}
 	t.Setenv(workerPodVariable, "true")
-	if !inheritedByWorker(current) || !inheritedByWorker(older) || inheritedByWorker(current[2:]) {
-		t.Errorf("want a worker for %q and %q alone", current, older)
+	if !inheritedByWorker(current) || inheritedByWorker(current[2:]) {
+		t.Errorf("want a worker for %q alone", current)
 	}
 }

@@ -3,8 +3,10 @@
 package main
 
 import (
+	"archive/zip"
 	"fmt"
-	"os"
+	"io/fs"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -14,8 +16,20 @@ import (
 	"reparto/internal/test/testkit/servers"
 )
 
-func firstSchema(t *testing.T) string {
-	return string(must(os.ReadFile("../../internal/border/outbox/schema/1.sql"))(t))
+// rowsAndSettings matches the parts of a dump that are not its schema.
+var rowsAndSettings = regexp.MustCompile(`(?m)^(COPY (?s:.*?)^\\\.|SET \w+ = .*;|SELECT pg_catalog\.set.*;)$`)
+
+// earlierSchema returns SQL that creates an empty outbox of this version, from its fixture.
+func earlierSchema(t *testing.T, version int) string {
+	t.Helper()
+	paths := must(filepath.Glob(fmt.Sprintf("../../internal/test/compat/testdata/outbox-%d-*.zip", version)))(t)
+	if len(paths) == 0 {
+		t.Fatalf("version %d has no fixture", version)
+	}
+	files := must(zip.OpenReader(paths[0]))(t)
+	defer files.Close()
+	schema := rowsAndSettings.ReplaceAll(must(fs.ReadFile(files, "outbox.sql"))(t), nil)
+	return "SET check_function_bodies = false;" + string(schema) + "RESET check_function_bodies;"
 }
 
 func TestSQL_Characters_AreNoPlaceholdersOrEscapes(t *testing.T) {
@@ -28,7 +42,7 @@ func TestInstall_FirstVersion_IsUpgradedWithRowsAndGrants(t *testing.T) {
 	s, owner := emptyShop(t), fmt.Sprint("owner", time.Now().UnixNano())
 	app := owner + "app"
 	s.exec(fmt.Sprintf("CREATE ROLE %s; CREATE ROLE %s LOGIN; GRANT CREATE ON DATABASE %s TO %[1]s", owner, app, s.db.Config().Database))
-	s.exec("ALTER DEFAULT PRIVILEGES REVOKE EXECUTE ON FUNCTIONS FROM PUBLIC; SET ROLE " + owner + ";" + firstSchema(t))
+	s.exec("ALTER DEFAULT PRIVILEGES REVOKE EXECUTE ON FUNCTIONS FROM PUBLIC; SET ROLE " + owner + ";" + earlierSchema(t, 1))
 	s.exec("GRANT USAGE ON SCHEMA reparto_outbox TO PUBLIC; GRANT EXECUTE ON FUNCTION reparto_outbox.enqueue TO PUBLIC; SET ROLE " + app)
 	s.exec("BEGIN") // the upgrade does not wait for it
 	s.enqueue("f", `{"task_id":"old"}`)
@@ -56,7 +70,7 @@ func TestRelay_UnusualDatabase_MovesAndRefusesRows(t *testing.T) {
 			t.Cleanup(func() { first.exec("DROP DATABASE " + name + " WITH (FORCE)") })
 			s := (&shop{t: t, url: servers.SharedPostgres(t).URL(name)}).inProcess()
 			s.db = s.connect()
-			s.exec(firstSchema(t) + `SELECT reparto_outbox.enqueue('f', '', E'{"task_id":"unreadable","metadata":{"a":"\x81"}}'); SET client_encoding = UTF8`)
+			s.exec(earlierSchema(t, 1) + `SELECT reparto_outbox.enqueue('f', '', E'{"task_id":"unreadable","metadata":{"a":"\x81"}}'); SET client_encoding = UTF8`)
 			for setting := range strings.FieldsSeq(`DateStyle=German IntervalStyle=iso_8601 TimeZone='Asia/Kathmandu' bytea_output=escape extra_float_digits=-15
 				standard_conforming_strings=off array_nulls=off search_path='' default_transaction_isolation=serializable lock_timeout=1`) {
 				s.exec("ALTER DATABASE " + name + " SET " + setting + "; SET " + setting)

@@ -3,7 +3,6 @@
 package main
 
 import (
-	"os"
 	"testing"
 	"time"
 
@@ -29,7 +28,7 @@ var typedDurations = map[string]time.Duration{
 
 func TestEnqueue_TypedDuration_IsReadAsMeantAfterAnUpgrade(t *testing.T) {
 	s := emptyShop(t)
-	s.exec(string(must(os.ReadFile("../../internal/border/outbox/schema/3.sql"))(t)))
+	s.exec(earlierSchema(t, 3))
 	s.enqueue("f", `{"task_id":"old"}`)
 	read := func(text string) time.Duration {
 		var seconds float64

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"math/rand/v2"
-	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -50,7 +49,7 @@ func (s *shop) stored(options string) string {
 func TestEnqueue_QuickCheck_GivesTheResultOfTheFullOne(t *testing.T) {
 	t.Parallel()
 	quick, full := newShop(t), emptyShop(t)
-	full.exec(string(must(os.ReadFile("../../internal/border/outbox/schema/6.sql"))(t)))
+	full.exec(earlierSchema(t, 6))
 	values, random := optionValues(), rand.New(rand.NewPCG(1, 2))
 	names := slices.Sorted(maps.Keys(values))
 	edges := []string{`"id":"b"`, `"ttl":"1s"`, `"run_at":"2090-01-01"`, `"unique_until_start":true`, `"dealy":"1s"`}

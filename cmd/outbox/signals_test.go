@@ -4,7 +4,6 @@ package main
 
 import (
 	"fmt"
-	"os"
 	"strings"
 	"testing"
 	"time"
@@ -141,7 +140,7 @@ func TestSend_InvalidArguments_FailTheStatement(t *testing.T) {
 func TestSignals_OutboxOfAnEarlierRelease_AreRefusedUntilItsUpgrade(t *testing.T) {
 	t.Parallel()
 	s, role := emptyShop(t).inProcess(), fmt.Sprint("signals", time.Now().UnixNano())
-	s.exec(string(must(os.ReadFile("../../internal/border/outbox/schema/3.sql"))(t)))
+	s.exec(earlierSchema(t, 3))
 	s.exec(fmt.Sprintf(`CREATE ROLE %[1]s LOGIN; CREATE ROLE %[1]s_app; GRANT USAGE ON SCHEMA reparto_outbox TO PUBLIC;
 		GRANT SELECT, UPDATE, DELETE ON reparto_outbox.task TO %[1]s;
 		GRANT EXECUTE ON FUNCTION reparto_outbox.enqueue, reparto_outbox.enqueue_bytes TO %[1]s_app`, role))

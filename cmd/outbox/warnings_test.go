@@ -65,7 +65,7 @@ func TestReadHead_EachStateOfTheOutbox_IsStuckOnlyWithoutARelay(t *testing.T) {
 		}
 	}
 	want("no outbox", false)
-	s.exec(firstSchema(t))
+	s.exec(earlierSchema(t, 1))
 	want("empty, without a table of signals", false)
 	must(outbox.Install(t.Context(), s.db))(t)
 	s.exec("BEGIN") // now() is constant within a transaction, so the new rows don't age

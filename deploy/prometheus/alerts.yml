@@ -122,11 +122,10 @@ groups:
           summary: All slots at {{ $labels.instance }} have been in use for a quarter of an hour
           description: Start more workers, or look for handlers that hang (reparto top shows what runs, and for how long in reparto workers --output json).
 
-      # A child whose parent answers for it does not count. Balancers up to 0.4.0 lack that counter.
+      # A child whose parent answers for it does not count.
       - alert: RepartoTasksFail
         expr: >-
-          (sum by (instance, function) (rate(reparto_tasks_unhandled_total[10m]))
-          or sum by (instance, function) (rate(reparto_tasks_finished_total{state=~"FAILED|EXPIRED"}[10m])))
+          sum by (instance, function) (rate(reparto_tasks_unhandled_total[10m]))
           / sum by (instance, function) (rate(reparto_tasks_finished_total[10m])) > 0.1
         for: 10m
         labels: {severity: warning}

@@ -81,8 +81,10 @@ tests:
     input_series:
       - {series: 'reparto_tasks_finished_total{instance="a",function="bad",state="SUCCEEDED"}', values: '0+8x120'}
       - {series: 'reparto_tasks_finished_total{instance="a",function="bad",state="FAILED"}', values: '0+2x120'}
+      - {series: 'reparto_tasks_unhandled_total{instance="a",function="bad",state="FAILED"}', values: '0+2x120'}
       - {series: 'reparto_tasks_finished_total{instance="a",function="good",state="SUCCEEDED"}', values: '0+100x120'}
       - {series: 'reparto_tasks_finished_total{instance="a",function="good",state="FAILED"}', values: '0+1x120'}
+      - {series: 'reparto_tasks_unhandled_total{instance="a",function="good",state="FAILED"}', values: '0+1x120'}
       - {series: 'reparto_tasks_finished_total{instance="b",function="question",state="EXPIRED"}', values: '0+4x120'}
       - {series: 'reparto_tasks_unhandled_total{instance="b",function="question",state="EXPIRED"}', values: '0x120'}
       - {series: 'reparto_tasks_finished_total{instance="b",function="mixed",state="FAILED"}', values: '0+4x120'}

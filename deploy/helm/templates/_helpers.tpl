@@ -112,19 +112,12 @@ capabilities: {drop: [ALL]}
 {{- end }}
 
 {{/*
-The command of the workers, as JSON; null: that of their image. With REPARTO_WORKER_POD, the command of
-Reparto's image starts a worker. Before 0.6.0 it starts a balancer, so an image that is known to be Reparto's, or
-in which the release runs "worker", gets that command.
+The command of the workers, as JSON; null: that of their image. Reparto's own image gets "worker".
+In an image that inherits Reparto's command, REPARTO_WORKER_POD makes that command start a worker.
 */}}
 {{- define "reparto.workerCommand" -}}
 {{- $w := .Values.worker }}
 {{- $repository := include "reparto.repository" (default .Values.image $w.image) }}
 {{- $ours := eq $repository (include "reparto.repository" .Values.image) }}
-{{- $installed := lookup "apps/v1" "Deployment" .Release.Namespace (print .Release.Name "-worker") }}
-{{- range dig "spec" "template" "spec" "containers" list $installed }}
-  {{- if and (eq (toJson .command) `["worker"]`) (eq $repository (include "reparto.repository" .image)) }}
-    {{- $ours = or $ours (not (dig "status" "unavailableReplicas" 0 $installed)) (dig "status" "availableReplicas" 0 $installed) }}
-  {{- end }}
-{{- end }}
 {{- if $w.command }}{{ toJson $w.command }}{{ else if $ours }}["worker"]{{ else }}null{{ end }}
 {{- end }}

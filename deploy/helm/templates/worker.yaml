@@ -68,11 +68,8 @@ spec:
         threshold: {{ quote $slots }}
         # Functions that are not in use count as 0. Balancers that are not scraped are an error.
         ignoreNullValues: "false"
-        # The sum of tasks stands in for balancers before 0.4.0.
         query: >-
-          max(sum without (function) (
-          reparto_demand_slots{{ $tasks }}
-          or reparto_queued_tasks{{ $tasks }} - reparto_limited_tasks + reparto_running_tasks))
+          max(sum without (function) (reparto_demand_slots{{ $tasks }}))
           or 0 * count(reparto_build_info{ {{- $balancers -}} })
 {{- end }}{{ end }}
 {{- end }}

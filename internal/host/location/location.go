@@ -21,9 +21,6 @@ func Location(s string) (string, error) {
 		return scheme + rest, nil
 	}
 	if name, ok := strings.CutPrefix(rest, "//"); ok && !strings.HasPrefix(name, "/") {
-		if name != "" && exists("/"+name) && !exists(name) { // 0.2.0 has kept its data there
-			return scheme + "/" + name, nil
-		}
 		return "", fmt.Errorf("two slashes are ambiguous: want file:%.100s for a directory below this one, or file:/%.100[1]s for one below the root", name)
 	}
 	dir, err := Path(rest)
@@ -31,17 +28,14 @@ func Location(s string) (string, error) {
 }
 
 // Path replaces a ~ at the beginning of a path with the home directory, since no shell does that
-// in a file or after file:. If a directory named ~ has that path, it holds the data of 0.2.0, which
-// took ~ literally. Path then returns that path, or an error if the other one exists too.
+// in a file or after file:. If a directory named ~ has that path, Path returns an error: it may hold
+// the data that the user means.
 func Path(path string) (string, error) {
 	rest, ok := strings.CutPrefix(path, "~")
 	if !ok || rest != "" && !os.IsPathSeparator(rest[0]) {
 		return path, nil
 	}
 	home, err := os.UserHomeDir()
-	if exists(path) && (err != nil || !exists(filepath.Join(home, rest))) {
-		return "./" + path, nil
-	}
 	if err != nil {
 		return "", fmt.Errorf("want a path without ~: %w", err)
 	}

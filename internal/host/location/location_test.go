@@ -18,11 +18,12 @@ func TestLocation(t *testing.T) {
 	forms.Check(t, Location, map[string]string{
 		"POSTGRES://U:P@Host/D": "postgres://U:P@Host/D", "Memory:": "memory:", "FILE:Data": "file:Data", "file:///abs": "file:///abs", "": "",
 		"file:~/data": filepath.FromSlash("file:/home/u/data"), "file:~backup": "file:~backup", `C:\data`: `C:\data`,
-		"file://d3": "!file:d3 for a directory below this one, or file:/d3", "file:~/old": "file:./~/old",
+		"file://d3":  "!file:d3 for a directory below this one, or file:/d3",
+		"file:~/old": "!~ is ambiguous, since ./~/old exists",
 	})
 }
 
-func TestLocation_AmbiguousForm_IsTheOnlyDirectoryThatExists(t *testing.T) {
+func TestLocation_AmbiguousForm_IsRefusedWhicheverDirectoryExists(t *testing.T) {
 	testkit.Unix(t, "paths that begin with a slash")
 	home := t.TempDir()
 	testkit.SetHome(t, home)
@@ -34,7 +35,7 @@ func TestLocation_AmbiguousForm_IsTheOnlyDirectoryThatExists(t *testing.T) {
 	}
 	forms.Check(t, Location, map[string]string{
 		"file:~/both":             "!want ./~/both or " + home + "/both",
-		"file:/" + home + "/old":  "file:" + home + "/old",
+		"file:/" + home + "/old":  "!two slashes are ambiguous",
 		"file:/" + home + "/both": "!two slashes are ambiguous",
 	})
 }

@@ -44,7 +44,6 @@ func TestKubernetes(t *testing.T) {
 		}
 	}
 	run("from a volume to PostgreSQL and back", testChangeOfStore)
-	run("a worker image of an earlier release", testWorkerImage)
 	run("a new size", testSize)
 	run("a new size for a volume of the first chart", testSizeOfReleased)
 	run("scaling", testScaling)
@@ -75,17 +74,6 @@ func (n *node) runTask(r *release) {
 		n.t.Error(got)
 	}
 	stop(n.t, w, b.Process)
-}
-
-// Up to 0.4.0, the chart ran the command "worker" in every image.
-func testWorkerImage(t *testing.T, n *node) {
-	n.upgrade(releasedChart(t, "57b4b32f"), "worker: {image: 'derived:1'}")
-	for _, c := range []struct{ image, want string }{{"derived:2", "worker"}, {"shop:1", ""}} {
-		r, _ := n.upgrade(chart, "worker: {image: '"+c.image+"'}")
-		if got := strings.Join(r.workers.Spec.Template.Spec.Containers[0].Command, " "); got != c.want {
-			t.Errorf("%s runs %q, want %q", c.image, got, c.want)
-		}
-	}
 }
 
 func testChangeOfStore(t *testing.T, n *node) {

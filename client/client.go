@@ -10,6 +10,9 @@
 // the tasks in flight. If a balancer hangs, new calls move to another one within 10 s,
 // provided that a proxy or the target's addresses lead to one. Package client/admin has the
 // calls for operators.
+//
+// A Client needs a balancer of its own release or a later one. With an older one, calls fail with
+// the reason FEATURE_MISSING, and send nothing.
 package client
 
 import (
@@ -68,7 +71,7 @@ type Client struct {
 type endpoint struct {
 	target   string
 	conn     grpc.ClientConnInterface
-	guard    *featureGuard  // conn, for all calls that carry a user's options
+	guard    *releaseGuard  // conn, for all calls but health checks
 	failover *failover.Conn // between guard and conn
 	tasks    pb.TaskServiceClient
 	opt      options
@@ -151,7 +154,7 @@ func newClient(conn grpc.ClientConnInterface, o options) *Client {
 	c.streams.state, _ = conn.(connState)
 	// A request carries the tasks of many calls, so it can't use the context of one.
 	c.life, c.end = context.WithCancel(context.Background())
-	c.guard = &featureGuard{ClientConnInterface: c.failover, target: &c.target, state: c.streams.state, asking: make(chan struct{}, 1), life: c.life}
+	c.guard = &releaseGuard{ClientConnInterface: c.failover, target: &c.target, state: c.streams.state, life: c.life}
 	c.tasks = pb.NewTaskServiceClient(c.guard)
 	c.waits = retry.NewWaits(c.life, c.tasks, func(id string, err error) {
 		c.opt.log.Info("no answer: asking again", "address", c.target, "task_id", id, "error", err)

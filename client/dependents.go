@@ -54,7 +54,7 @@ func (c *Client) RetryTaskWith(ctx context.Context, id string, o RetryOptions) (
 	return info, addDependents(nil, resp.GetDependents()), err
 }
 
-// sendRetry uses RepairTask only for the options that need it, since an older balancer lacks that call.
+// sendRetry uses RepairTask only for the options that need it.
 func (c *Client) sendRetry(ctx context.Context, q *pb.RetryTaskRequest, o RetryOptions) (*pb.RetryTaskResponse, error) {
 	if !o.DryRun && !o.KeepFailures {
 		return callWithRetry(ctx, c, q.GetTaskId(), c.tasks.RetryTask, q)

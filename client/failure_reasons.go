@@ -20,8 +20,7 @@ type FailureGroup struct {
 	Last        time.Time `json:"last_time"`
 	LastID      string    `json:"last_task_id"`
 	LastMessage string    `json:"last_message"`
-	// ErrorType is "-" for the failures without one, so it always selects this group in a Filter. An
-	// older balancer does not tell types apart, and leaves it empty.
+	// ErrorType is "-" for the failures without one, so it always selects this group in a Filter.
 	ErrorType string `json:"error_type,omitempty"`
 }
 

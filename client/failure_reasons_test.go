@@ -20,6 +20,9 @@ type pagedReasons struct {
 }
 
 func (p pagedReasons) Invoke(_ context.Context, _ string, args, reply any, _ ...grpc.CallOption) error {
+	if info, ok := reply.(*pb.GetServerInfoResponse); ok {
+		info.Features = announced
+	}
 	if req, ok := args.(*pb.ListFailureReasonsRequest); ok && req.GetFilter().GetFunction() == "f" {
 		resp, _ := reply.(proto.Message)
 		proto.Merge(resp, p.pages[req.GetPageToken()])

@@ -199,7 +199,7 @@ type Explanation struct {
 	WaitsFor Waits `json:"waits_for,omitempty"`
 	// RunningStep is as in TaskInfo.
 	RunningStep StepTry `json:"running_step,omitzero"`
-	// WorkersWithoutInputs is how many workers of the function are too old for the task's inputs.
+	// WorkersWithoutInputs is how many workers of the function can't take the task's inputs.
 	WorkersWithoutInputs int `json:"workers_without_inputs,omitempty"`
 	// ScheduleID is the schedule that enqueued the task, and ScheduledTime the time of its tick
 	// or trigger. They are also set if the task has an outcome.

@@ -117,6 +117,9 @@ func (c *Client) payloadLimits(ctx context.Context) (*pb.ServerLimits, error) {
 	}
 	info := &pb.GetServerInfoResponse{}
 	err := c.Invoke(ctx, pb.AdminService_GetServerInfo_FullMethodName, &pb.GetServerInfoRequest{}, info)
+	if err == nil {
+		err = checkRelease(c.target, info.GetFeatures())
+	}
 	if err == nil && info.GetLimits().GetMinBlobBytes() > 0 {
 		c.limits.Store(&knownLimits{info.GetLimits(), time.Now()})
 	}
@@ -201,6 +204,9 @@ func (c *Client) submitLarge(ctx context.Context, t *Task, in input) (*pb.Submit
 		}
 		neverRan := e.Reason == string(reason.Draining) && (e.Metadata["attempts"] == "" || e.Metadata["attempts"] == "0")
 		broken := e.Code == codes.Unavailable && e.Reason == ""
+		if broken && failedCheck(err) {
+			neverRan, broken = true, false
+		}
 		switch {
 		case ctx.Err() != nil || !neverRan && !broken && !(t.Idempotent && e.Reason == string(reason.Draining)):
 			return nil, c.callError(ctx, t.ID, err)

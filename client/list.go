@@ -17,7 +17,7 @@ import (
 type Order string
 
 // The orders of a listing. Each begins with the highest value. Those by time fail with the reason
-// FEATURE_MISSING at an older balancer, and with NOT_INDEXED while the store is being upgraded.
+// NOT_INDEXED while the store is being upgraded.
 const (
 	// ByID is newest first only among the IDs that the balancer or an SDK has made.
 	ByID       Order = "ID"

@@ -9,7 +9,7 @@ import (
 // NoRetry is why no attempt followed the last one of a task that failed or expired.
 type NoRetry string
 
-// The values of NoRetry. It is empty for other tasks, and from older balancers.
+// The values of NoRetry. It is empty for other tasks.
 const (
 	NoRetryNotRequested NoRetry = "NOT_REQUESTED" // the handler did not ask for a retry
 	NoRetryAttemptsUsed NoRetry = "ATTEMPTS_USED" // MaxAttempts attempts have failed

@@ -73,7 +73,7 @@ type Progress struct {
 //
 // If the connection breaks or the balancer restarts, Output continues where it was, and only ctx
 // limits that. No item comes twice. An error is an *Error and ends the loop: its reason is
-// TASK_NOT_FOUND if there is no such task, and FEATURE_MISSING if the balancer is too old.
+// TASK_NOT_FOUND if there is no such task.
 func (c *Client) Output(ctx context.Context, id string, o OutputOptions) iter.Seq2[OutputItem, error] {
 	return func(yield func(OutputItem, error) bool) {
 		req, err := o.request(id)

@@ -60,7 +60,10 @@ type slow struct {
 	answer func(call int) (after time.Duration, err error)
 }
 
-func (s *slow) Invoke(ctx context.Context, _ string, _, _ any, opts ...grpc.CallOption) error {
+func (s *slow) Invoke(ctx context.Context, _ string, _, resp any, opts ...grpc.CallOption) error {
+	if info, ok := resp.(*pb.GetServerInfoResponse); ok {
+		info.Features = announced
+	}
 	for _, o := range opts {
 		if p, ok := o.(grpc.PeerCallOption); ok {
 			p.PeerAddr.Addr = &net.TCPAddr{}

@@ -71,7 +71,8 @@ func (c *Client) Send(ctx context.Context, taskID string, s Signal) (Sent, error
 // mayHaveArrived reports whether a call has ended without the balancer's verdict.
 func mayHaveArrived(err error) bool {
 	code := status.Code(err)
-	return code == codes.Unavailable || code == codes.DeadlineExceeded || code == codes.Canceled
+	broken := code == codes.Unavailable || code == codes.DeadlineExceeded || code == codes.Canceled
+	return broken && !failedCheck(err)
 }
 
 // isVerdict reports whether the balancer has looked into the inbox, where it finds the signal of an earlier try.

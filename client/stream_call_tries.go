@@ -199,6 +199,9 @@ func (k *streamCall) finalError(err error) error {
 	if _, unsent := errors.AsType[notSent](err); unsent {
 		return nil
 	}
+	if failedCheck(err) {
+		return fromStatus(err)
+	}
 	c := k.client
 	e := fromStatus(explainUnknownMethod(c.target, pb.TaskService_StreamCall_FullMethodName, err))
 	expired := !k.deadline.IsZero() && time.Until(k.deadline) <= 0

@@ -117,6 +117,9 @@ func (st *streams) failUnsent(why *Error) {
 		if k.sent {
 			return nil
 		}
+		if k.lingers != nil {
+			return errFateUnknown(k.task.ID, k.lingers.broke)
+		}
 		own := *why
 		own.TaskID = k.task.ID
 		return &own
@@ -213,7 +216,7 @@ func (st *streams) serve(life context.Context) (useful bool, pause time.Duration
 }
 
 // open returns a stream and the limits that the balancer sent on it. It fails if they
-// don't arrive within the connect timeout.
+// don't arrive within the connect timeout, or if the balancer is too old.
 func (st *streams) open(ctx context.Context, cancel context.CancelFunc) (pb.TaskService_SubmitStreamClient, *pb.ClientLimits, error) {
 	opening := time.AfterFunc(st.opt.connectTimeout, cancel)
 	stream, err := st.tasks.SubmitStream(ctx, grpc.ForceCodecV2(wire.Codec{}))
@@ -229,7 +232,7 @@ func (st *streams) open(ctx context.Context, cancel context.CancelFunc) (pb.Task
 	case first.GetLimits() == nil:
 		return nil, nil, &Error{Code: codes.Unavailable, Message: "it did not begin with its limits: no balancer of this protocol"}
 	}
-	return stream, first.GetLimits(), nil
+	return stream, first.GetLimits(), checkRelease(st.target, first.GetLimits().GetFeatures())
 }
 
 // afterBreak resubmits or fails the tasks in flight on a broken stream, and reports

@@ -86,23 +86,9 @@ func TestForwards_HandlerHasNotBegun_WorkerLeavesWithoutATimeLimit(t *testing.T)
 func (b *balancer) acceptForwarding(t *testing.T) *fakeSession {
 	t.Helper()
 	k := b.awaitRegistration(t)
-	k.send(&pb.WorkResponse{Ack: &pb.Ack{HeartbeatIntervalMs: 5000, ReconnectWindowMs: 1000, Features: []string{"forward"}}})
+	k.send(&pb.WorkResponse{Ack: &pb.Ack{HeartbeatIntervalMs: 5000, ReconnectWindowMs: 1000, Features: announced}})
 	go k.sendHeartbeats()
 	return k
-}
-
-func TestForwards_BalancerLacksTheFeature_Leaves(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		b := newBalancer(t)
-		w := start(t, b, Handlers{"g": echo}, Options{Forwards: true})
-		k := b.accept(t)
-		k.awaitDrain()
-		k.sendDrain(0)
-		_ = k.awaitEnd()
-		if err := w.result(); !errors.Is(err, forward.ErrNotReady) {
-			t.Errorf("Run has returned %v", err)
-		}
-	})
 }
 
 func TestForwards_BalancerStaysAway_ClosesItsRequestsOnceTheyAreGivenUp(t *testing.T) {

@@ -76,12 +76,8 @@ func (p *pool) take(f *frame, lim limits) {
 			return
 		}
 		p.finished.remove(j)
-		if p.keeps {
-			j.state = sent
-			p.sent++
-		} else {
-			p.jobs.Remove(j.answer.Token)
-		}
+		j.state = sent
+		p.sent++
 		f.jobs = append(f.jobs, j)
 		f.pb.TaskResults = append(f.pb.TaskResults, &j.answer)
 	}

@@ -35,22 +35,6 @@ func TestJournal_SequentialHandler_SendsOnlyItsCalls(t *testing.T) {
 	})
 }
 
-func TestJournal_OlderBalancer_GetsNone(t *testing.T) {
-	atSite(t, func(at *site) {
-		s := &shop{edit: func(f *pb.WorkResponse) {
-			if f.GetAck() != nil {
-				f.Ack.Journals = false
-			}
-		}}
-		s.open(at, func(ctx context.Context) error { return saga(ctx, s, isDeclined, errDeclined, errDeclined) })
-		at.begin("")
-		at.wantResult("ok")
-		if s.want(at, "charge release charge"); s.records != 0 {
-			at.Errorf("the worker has sent %d records", s.records)
-		}
-	})
-}
-
 func TestJournal_OfAnotherSDK_IsIgnoredWithOneWarning(t *testing.T) {
 	atSite(t, func(at *site) {
 		s := &shop{edit: func(f *pb.WorkResponse) {

@@ -286,11 +286,11 @@ func TestDrain_BalancerReachable_Continues(t *testing.T) {
 		b.ignoresFrames.Store(false)
 		k.end <- status.Error(codes.Unavailable, "bye")
 		k = b.accept(t)
-		if n := len(k.register.GetRunning()); n != 2 {
-			t.Errorf("lists %d tasks as running, want those whose result was not sent", n)
+		if n := len(k.register.GetRunning()); n != 3 {
+			t.Errorf("lists %d tasks as running, want those whose result was not acknowledged", n)
 		}
 		k.awaitDrain()
-		for range 2 {
+		for range 3 {
 			if r := k.answer(); len(r.GetResult()) != 600<<10 {
 				t.Errorf("answered with %d bytes", len(r.GetResult()))
 			}

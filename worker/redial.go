@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"errors"
 	"math/rand/v2"
 	"time"
 
@@ -69,6 +70,10 @@ func (d *redialWaits) Next(end ending, runsTasks bool) time.Duration {
 		d.backoff.Reset()
 	}
 	wait := min(d.backoff.NextBackOff(), d.longest)
+	if errors.Is(end.err, errTooOld) {
+		d.backoff.Reset()
+		wait = upgradeInterval
+	}
 	switch {
 	case steady && !drained:
 		d.claimBy = time.Now().Add(d.reconnectWindow)

@@ -40,11 +40,8 @@ func (p RetryPolicy) Wrap(h Handler) Handler {
 	return inheritRetries(h, func(ctx context.Context, t Task) ([]byte, error) {
 		defer func() { p.addTo(steps.RunIn(ctx), t) }() // also after a panic
 		result, err := h(ctx, t)
-		if j, ok := ctx.Value(jobKey{}).(*job); ok && j.steps.Load() != nil {
-			t.Attempt -= j.steps.Load().Names() // for an older balancer: each wait has taken an attempt
-			if j.steps.Load().Advanced() {
-				t.CountedAttempt = 1
-			}
+		if j, ok := ctx.Value(jobKey{}).(*job); ok && j.steps.Load().Advanced() {
+			t.CountedAttempt = 1
 		}
 		return result, p.Apply(t, err)
 	})

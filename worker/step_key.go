@@ -14,7 +14,7 @@ import "context"
 //	})
 //
 // The key stays the same across crashes, tries and retries. It changes with a retry from a name, and for a new task
-// with an old ID. Outside a step, or beside an older balancer, the error is a *StepError.
+// with an old ID. Outside a step, the error is a *StepError.
 func StepKey(ctx context.Context) (string, error) {
 	run, err := runOf(ctx, "")
 	if err != nil {

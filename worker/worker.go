@@ -38,8 +38,7 @@ type Task struct {
 	Function string
 	// Attempt is the number of this attempt, from 1; each assignment to a worker counts.
 	Attempt int
-	// Key is the client's key; empty if there is none. Priority is from 1 to 5. An older balancer
-	// sends neither.
+	// Key is the client's key; empty if there is none. Priority is from 1 to 5.
 	Key      string
 	Priority int
 	// Payload is the input. The handler owns it: it may keep it, change it and return it
@@ -50,17 +49,15 @@ type Task struct {
 	// Inputs are the outcomes of the tasks that this one has waited for, in the order of its
 	// client.After; nil if there are none, or with After.Pipe.
 	Inputs []Input
-	// LastAttempt reports that a failure now uses up the task's MaxAttempts. An older balancer
-	// never sets it.
+	// LastAttempt reports that a failure now uses up the task's MaxAttempts.
 	LastAttempt bool
 	// CountedAttempt is one more than the attempts that have failed. Unlike Attempt, it does not rise with a snooze,
-	// a wait or a lost worker. 0: an older balancer.
+	// a wait or a lost worker.
 	CountedAttempt int
 	// Owner is the verified caller to whom the task belongs: a principal such as "shop", or one of its end users such
-	// as "app/alice". It is empty if the balancer identifies no callers, or is older than 0.7.0.
+	// as "app/alice". It is empty if the balancer identifies no callers.
 	Owner string
-	// Enqueued is when the balancer stored the task. It is zero for a task that is not durable, and from a balancer
-	// older than 0.7.0.
+	// Enqueued is when the balancer stored the task. It is zero for a task that is not durable.
 	Enqueued time.Time
 }
 
@@ -134,6 +131,9 @@ func (h Handlers) With(middleware ...func(Handler) Handler) Handlers {
 // then with pauses that grow from 0.1 to 10 s, with jitter. Handlers continue meanwhile:
 // Run reports the running tasks to the balancer and delivers their results in the next
 // session. It gives back the tasks that have not begun, since another worker may have them by then.
+//
+// Run needs a balancer of its own release or a later one. At an older one, it logs an error once, takes no
+// task, and asks every 2 s whether the balancer has been upgraded.
 //
 // When Run returns, all its goroutines have ended, including the handlers. The only
 // exception is handlers that still run after DrainTimeout: the error contains their

@@ -95,9 +95,6 @@ func (a *Admin) Functions(ctx context.Context) iter.Seq2[Function, error] {
 		req, resp := &pb.ListFunctionsRequest{PageSize: paging.Size, PageToken: token, Cluster: a.cluster}, &pb.ListFunctionsResponse{}
 		err := a.client.Invoke(ctx, pb.AdminService_ListFunctions_FullMethodName, req, resp)
 		a.covered.add(resp.GetCoverage())
-		if resp.GetCoverage() == nil && len(resp.GetMissingNodes()) > 0 { // an older balancer
-			a.covered.add(&pb.Coverage{SilentNodes: resp.GetMissingNodes()})
-		}
 		return resp.GetFunctions(), resp.GetNextPageToken(), err
 	}, functionOf)
 }

@@ -36,12 +36,12 @@ type Worker struct {
 	// after their cancellation.
 	StuckSlots int `json:"stuck_slots"`
 	// IdleForStore is how long the Slots together have waited for the store since the worker connected;
-	// 0 if the worker prefetches, or if it or its balancer is too old to say.
+	// 0 if the worker prefetches, or does not say.
 	IdleForStore time.Duration `json:"idle_for_store,omitempty"`
 	// Node is the balancer that the worker is connected to; empty except in a ClusterView.
 	Node string `json:"node,omitempty"`
 	// Failed is how many attempts the worker has failed since it connected, including the timeouts that count
-	// against it. Balancers before 0.10.0 set neither this field nor the next two.
+	// against it.
 	Failed int64 `json:"tasks_failed"`
 	// Failing lists the functions for which five tasks in a row have failed at the worker while other workers have
 	// succeeded, the latest within a minute.
@@ -49,7 +49,7 @@ type Worker struct {
 	// HeldSlots is how many Slots get no task of some function for up to 10 s, because its tasks keep failing there.
 	HeldSlots int `json:"held_slots"`
 	// Recent says how the worker does with up to 20 of its functions: the worst first, then the busiest. It leaves out
-	// those without recent tasks or trouble. Balancers before 0.11.0 don't set it.
+	// those without recent tasks or trouble.
 	Recent []WorkerFigures `json:"recent"`
 }
 
@@ -107,7 +107,7 @@ type Function struct {
 	Limits  *FunctionLimits `json:"limits"`
 	Keys    int64           `json:"keys"`
 	Limited int64           `json:"limited"`
-	// Calls has the outcomes of its submitted tasks. Balancers before 0.11.0 don't set it.
+	// Calls has the outcomes of its submitted tasks.
 	Calls CallRates `json:"calls"`
 }
 
@@ -124,10 +124,10 @@ type Server struct {
 	Version   string `json:"version"`
 	GoVersion string `json:"go_version"`
 	// ContractVersions are the versions of the contract that the balancer serves, such as
-	// "reparto.v1"; empty for an older balancer.
+	// "reparto.v1".
 	ContractVersions []string `json:"contract_versions"`
 	// Features are the names of the options that the balancer and all that share its store
-	// know; empty for an older balancer.
+	// know, and of their release, such as "0.12".
 	Features []string `json:"features"`
 	// ID identifies one run of the balancer; it changes when the balancer restarts.
 	ID       string        `json:"server_id"`

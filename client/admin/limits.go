@@ -138,8 +138,7 @@ func (a *Admin) FunctionLimits(ctx context.Context, function string) (l Function
 // SetFunctionLimits replaces all limits of a function; zero limits remove them. They apply to
 // queued tasks too, and running tasks continue. They survive a restart, and reach all
 // balancers that share the store. The error has reason LIMITS if a value is out of range, and
-// LIMITS_IN_FILE if the balancer's file of --functions names the function. It has reason
-// FEATURE_MISSING if a balancer of the store is too old for a setting.
+// LIMITS_IN_FILE if the balancer's file of --functions names the function.
 func (a *Admin) SetFunctionLimits(ctx context.Context, function string, l FunctionLimits) error {
 	to := &pb.FunctionLimits{
 		MaxRunning: convert.Int32(l.MaxRunning), Rate: l.Rate.wire(), KeyMaxRunning: convert.Int32(l.KeyMaxRunning), KeyRate: l.KeyRate.wire(),

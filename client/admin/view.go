@@ -30,7 +30,7 @@ func (v View) Coverage() Coverage {
 }
 
 // Coverage says, by their names, for which balancers an answer speaks. It is zero if the balancer
-// works alone, or is too old to say.
+// works alone.
 type Coverage struct {
 	// Node is the balancer that has answered.
 	Node string `json:"node"`

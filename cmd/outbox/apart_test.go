@@ -69,7 +69,8 @@ func TestRelay_KeepFirst_DropsTheLaterRow(t *testing.T) {
 func TestRelay_UniqueValuesUnderKeepFirst_DropsOnlyTheDuplicate(t *testing.T) {
 	t.Parallel()
 	s := newShop(t).startBalancer()
-	must(0, admin.New(s.client).EnsureKeepFirst(t.Context(), "f"))(t)
+	limits := admin.FunctionLimits{OnLimit: admin.KeepFirst, Scope: admin.ScopeCluster}
+	must(0, admin.New(s.client).SetFunctionLimits(t.Context(), "f", limits))(t)
 	for _, value := range []string{"a", "b", "a", "c"} {
 		s.enqueue("f", `{"unique":"`+value+`"}`)
 	}

@@ -51,7 +51,6 @@ func TestEnqueueTx_BothDrivers_EnqueueOnlyWithACommit(t *testing.T) {
 func TestUniqueJob_NoRightToSetLimits_IsUnique(t *testing.T) {
 	s := (&shop{t: t}).startBalancer("--auth", authFile(t)).dial(client.WithToken("secret"))
 	job := typed.DefineJob[int]("f").Unique()
-	must(0, job.Declare(t.Context(), s.client))(t)
 	first, second := must(job.Enqueue(t.Context(), s.client, 1))(t), must(job.Enqueue(t.Context(), s.client, 1))(t)
 	if first != second {
 		t.Errorf("got the tasks %s and %s", first, second)

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"reparto/client"
-	"reparto/client/admin"
 	"reparto/internal/test/testkit"
 	"reparto/repartotest"
 	"reparto/worker"
@@ -152,25 +151,6 @@ func ExampleJob_Unique() {
 	fmt.Println(repartotest.Enqueued(ctx, b, reindex))
 	// Output:
 	// [7 8]
-}
-
-// Declare sets a limit only at a balancer older than 0.7.0.
-func ExampleJob_Declare() {
-	b, stop := start()
-	defer stop()
-	ctx, c := context.Background(), b.Client()
-
-	err := admin.New(c).SetFunctionLimits(ctx, "reindex", admin.FunctionLimits{MaxRunning: 3})
-	if err != nil {
-		log.Fatal(err)
-	}
-	fmt.Println(typed.DefineJob[int]("reindex").Unique().Declare(ctx, c))
-
-	limits, _, err := admin.New(c).FunctionLimits(ctx, "reindex")
-	fmt.Println(limits.MaxRunning, limits.OnLimit == admin.KeepFirst, err)
-	// Output:
-	// <nil>
-	// 3 false <nil>
 }
 
 // A run waits for a job without holding a slot.

@@ -9,12 +9,9 @@ import (
 	"testing"
 	"time"
 
-	"google.golang.org/grpc"
-
 	"reparto/client"
 	"reparto/client/admin"
 	"reparto/client/schedules"
-	pb "reparto/gen/reparto/v1"
 	"reparto/repartotest"
 	"reparto/worker"
 	"reparto/worker/typed"
@@ -28,9 +25,9 @@ type uniqueJobs struct {
 	job typed.Job[int]
 }
 
-func startUniqueJobs(t *testing.T, options ...client.Option) uniqueJobs {
+func startUniqueJobs(t *testing.T) uniqueJobs {
 	b := repartotest.Start(t)
-	return uniqueJobs{t, b, b.Client(options...), typed.DefineJob[int]("f").Unique()}
+	return uniqueJobs{t, b, b.Client(), typed.DefineJob[int]("f").Unique()}
 }
 
 func (u uniqueJobs) check(_ any, err error) {
@@ -49,7 +46,8 @@ func (u uniqueJobs) enqueue(n int, options ...typed.Options) string {
 
 func (u uniqueJobs) keepFirst() {
 	u.Helper()
-	u.check(nil, admin.New(u.c).EnsureKeepFirst(u.Context(), "f"))
+	limits := admin.FunctionLimits{OnLimit: admin.KeepFirst, Scope: admin.ScopeCluster}
+	u.check(nil, admin.New(u.c).SetFunctionLimits(u.Context(), "f", limits))
 }
 
 func (u uniqueJobs) wantTasks(want ...int) {
@@ -90,27 +88,6 @@ func TestUnique_AnyLimit_DropsOnlyDuplicates(t *testing.T) {
 	}
 }
 
-func TestUnique_BalancerLacksTheFeature_GetsKeepFirst(t *testing.T) {
-	older := func(ctx context.Context, method string, req, resp any, conn *grpc.ClientConn, invoke grpc.UnaryInvoker,
-		o ...grpc.CallOption,
-	) error {
-		err := invoke(ctx, method, req, resp, conn, o...)
-		if info, ok := resp.(*pb.GetServerInfoResponse); ok {
-			info.Features = slices.DeleteFunc(info.Features, func(name string) bool { return name == "unique" })
-		}
-		return err
-	}
-	u := startUniqueJobs(t, client.WithDialOptions(grpc.WithChainUnaryInterceptor(older)))
-	u.enqueue(1)
-	if limits, _, err := admin.New(u.c).FunctionLimits(t.Context(), "f"); limits.OnLimit != admin.KeepFirst {
-		t.Errorf("the limits are %+v, %v", limits, err)
-	}
-	_, err := u.job.Enqueue(t.Context(), u.c, 1, typed.Options{Unique: "v"})
-	if !strings.Contains(fmt.Sprint(err), "too old") {
-		t.Errorf("an explicit value: got %v", err)
-	}
-}
-
 func TestUnique_RetryByHand_HoldsNoValue(t *testing.T) {
 	u := startUniqueJobs(t)
 	first := u.enqueue(1)
@@ -122,7 +99,6 @@ func TestUnique_RetryByHand_HoldsNoValue(t *testing.T) {
 	}
 }
 
-// docs/operate/older-releases.md advises this limit for jobs that are retried by hand.
 func TestUnique_RetryByHandUnderKeepFirst_TakesTurnsAndBlocksDuplicates(t *testing.T) {
 	u := startUniqueJobs(t)
 	u.keepFirst()

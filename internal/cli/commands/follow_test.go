@@ -4,14 +4,10 @@ import (
 	"context"
 	"errors"
 	"io"
-	"net"
 	"strings"
 	"testing"
 
-	"google.golang.org/grpc"
-
 	"reparto/client"
-	pb "reparto/gen/reparto/v1"
 	"reparto/internal/cli"
 	"reparto/internal/test/testkit"
 	"reparto/worker"
@@ -93,18 +89,6 @@ func TestRunFollow_InterruptedOrTimedOut_SaysHowToGoOn(t *testing.T) {
 	b.want(t, cli.OK, `first`, "output", "a")
 }
 
-func TestFollow_OlderBalancer_IsRefused(t *testing.T) {
-	l, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	s, served := grpc.NewServer(), make(chan error)
-	pb.RegisterAdminServiceServer(s, keysOnlyAdmin{})
-	go func() { served <- s.Serve(l) }()
-	defer func() { s.Stop(); <-served }()
-	(&balancer{address: l.Addr().String()}).want(t, cli.Failed, `.*too old for --follow.*`, "run", "--follow", "f", "x")
-}
-
 func TestOutputPrinter_Terminal_GetsNoControlCharactersAndKeepsData(t *testing.T) {
 	_, terminal, screen := openTerminal(t, 40, 24)
 	p := newOutputPrinter(&caller{out: &watched{w: terminal}, stderr: terminal, stderrFile: terminal}, client.OutputOptions{Follow: true})
@@ -126,13 +110,4 @@ func TestOutputPrinter_Terminal_GetsNoControlCharactersAndKeepsData(t *testing.T
 	if screen() != want {
 		t.Errorf("got  %q\nwant %q", screen(), want)
 	}
-}
-
-// keysOnlyAdmin is the AdminService of a balancer with one feature.
-type keysOnlyAdmin struct {
-	pb.UnimplementedAdminServiceServer
-}
-
-func (keysOnlyAdmin) GetServerInfo(context.Context, *pb.GetServerInfoRequest) (*pb.GetServerInfoResponse, error) {
-	return &pb.GetServerInfoResponse{Features: []string{"keys"}}, nil
 }

@@ -72,7 +72,7 @@ func (s *search) run(ctx context.Context, c *caller, use func(client.TaskInfo) e
 		}
 		tasks, next, err := c.client.ListPage(ctx, s.filter, client.PageOptions{Order: s.by, Size: size, Token: s.token})
 		if s.fallBack(err) {
-			c.notef("the tasks are in the order of their ids: the balancers or their store can't list them by time yet")
+			c.notef("the tasks are in the order of their ids: the store can't list them by time yet")
 			continue
 		}
 		if s.more = s.limit > 0 && s.found == s.limit && len(tasks) > 0; s.more || err != nil {
@@ -96,7 +96,7 @@ func (s *search) fallBack(err error) bool {
 	if !is || s.order.Value != "" || s.token != "" || s.by == client.ByID {
 		return false
 	}
-	if refusal.Reason != string(reason.FeatureMissing) && refusal.Reason != string(reason.NotIndexed) {
+	if refusal.Reason != string(reason.NotIndexed) {
 		return false
 	}
 	s.by = client.ByID

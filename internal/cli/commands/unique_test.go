@@ -3,7 +3,6 @@ package commands
 import (
 	"crypto/sha256"
 	"fmt"
-	"strings"
 	"testing"
 )
 
@@ -25,27 +24,20 @@ func TestEnqueue_UniqueValuesUnderKeepFirst_TakeTurnsUntilTheLimitIsRemoved(t *t
 	b.want(t, 0, `b\n.*existed already.*`, "enqueue", "--unique", "b", "export", "2")
 	b.want(t, 0, `a\n.*existed already.*`, "enqueue", "export", "3")
 	b.want(t, 0, `.*\nstate +SCHEDULED.*`, "get", "c")
-	const advice = "functions limits export --on-limit wait"
-	b.want(t, 0, `.*`+advice+`.*`, "doctor", "--json", "--largest", "1000")
-	b.want(t, 0, `.*`, strings.Fields(advice)...)
+	b.want(t, 0, `.*`, "functions", "limits", "export", "--on-limit", "wait")
 	b.want(t, 0, `.*\nstate +QUEUED.*`, "get", "c")
 }
 
-func TestDoctor_UniqueJobsUnderKeepFirst_AdvisesACommandThatWorks(t *testing.T) {
+func TestEnqueue_HashedKeysAfterKeepFirstIsRemoved_StayUnique(t *testing.T) {
 	t.Parallel()
 	b := startBalancer(t, nil)
 	enqueue := func(id, payload, want string) { // as Go's Job.Unique does
 		sum := sha256.Sum256([]byte(`"acme"` + payload))
 		b.want(t, 0, want+`\n.*`, "enqueue", "--id", id, "--key", fmt.Sprintf("acme#%x", sum[:16]), "export", payload)
 	}
-	for _, function := range []string{"export", "by-key"} {
-		b.want(t, 0, `.*`, "functions", "limits", function, "--on-limit", "keep-first")
-	}
-	b.want(t, 0, `.*`, "enqueue", "--key", "acme", "by-key", "1")
+	b.want(t, 0, `.*`, "functions", "limits", "export", "--on-limit", "keep-first")
 	enqueue("a", "1", "a")
-	const advice = "functions limits export --on-limit wait"
-	b.want(t, 0, `.*turns: export".*`+advice+`.*`, "doctor", "--json", "--largest", "1000")
-	b.want(t, 0, `.*`, strings.Fields(advice)...)
+	b.want(t, 0, `.*`, "functions", "limits", "export", "--on-limit", "wait")
 	enqueue("b", "1", "a")
 	enqueue("c", "2", "c")
 	b.want(t, 0, `.*\nkey +acme\n.*`, "get", "c")

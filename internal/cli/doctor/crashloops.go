@@ -12,7 +12,7 @@ import (
 const namedLoops = 5
 
 // crashLoops warns of workers that are lost again and again. It reports nothing if the caller may
-// not observe, or if the balancer knows of none: an older one would not know either.
+// not observe, or if the balancer knows of none.
 func (e *examination) crashLoops(ctx context.Context) {
 	if who := e.info.GetCaller(); who != nil && !who.GetObserve() {
 		return

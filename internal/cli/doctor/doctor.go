@@ -159,7 +159,7 @@ func (e *examination) examine(ctx context.Context) (err error) {
 		return nil
 	}
 	for _, check := range []func(context.Context){
-		e.health, e.stalls, e.cluster, e.workers, e.pools, e.stuckWorkers, e.crashLoops, e.idleSlots, e.uniqueJobs,
+		e.release, e.health, e.stalls, e.cluster, e.workers, e.pools, e.stuckWorkers, e.crashLoops, e.idleSlots,
 		e.rights, e.authFile, e.roundTrip, e.frames, e.clock, e.spread, e.messages, e.volume, e.idle,
 	} {
 		if ctx.Err() != nil {

@@ -20,6 +20,8 @@ import (
 	"reparto/internal/store/memory"
 	"reparto/internal/test/testkit"
 	"reparto/internal/test/testkit/grpconly"
+	"reparto/internal/test/testkit/oldbalancer"
+	"reparto/internal/wire/feature"
 )
 
 func TestMain(m *testing.M) {
@@ -47,6 +49,23 @@ func TestDoctor_GoodConnection_FindsNoFault(t *testing.T) {
 	}
 	if after := b.holds(t); after != before {
 		t.Errorf("the balancer holds %s, and held %s before", after, before)
+	}
+}
+
+func TestDoctor_OldBalancer_NamesTheRemedy(t *testing.T) {
+	b := serve(t, listenTCP(t), api.Options{}, dispatch.Options{})
+	old := oldbalancer.Start(t, b.address)
+	b.address, b.way = old.Address, new(net.Dialer).DialContext
+	r := b.examine(t, Options{Largest: -1})
+	r.want(t, "release", Fail, "older than "+feature.Release)
+	for _, f := range r.Findings {
+		if f.Status == Fail && !strings.Contains(f.Do, "upgrade the balancers first") {
+			t.Errorf("got %+v", f)
+		}
+	}
+	old.Upgrade()
+	if r = b.examine(t, Options{Largest: -1}); r.Failed() {
+		t.Errorf("after the upgrade: %+v", r.Findings)
 	}
 }
 

@@ -22,7 +22,7 @@ func (e *examination) journals(journals, balancers int) {
 	e.found(Finding{
 		Check: "journals", Status: Warn, Values: map[string]any{"journals": journals, "balancers": balancers},
 		Said: fmt.Sprintf("deploys have left %d node journals, which slow down each job and each deploy", journals),
-		Do: "stop each balancer with SIGTERM and start it again, which merges its journals unless one of 0.9.0 or older runs. " +
+		Do: "stop each balancer with SIGTERM and start it again, which merges its journals. " +
 			fmt.Sprintf("Journals with over %d tasks, ", cluster.MaxMovedTasks) +
 			"or with keep-latest or ordered ones, stay until these have finished: " +
 			"to add no more, stop each balancer before you start its replacement",

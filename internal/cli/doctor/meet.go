@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"google.golang.org/genproto/googleapis/rpc/errdetails"
@@ -15,6 +16,7 @@ import (
 
 	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
+	"reparto/internal/wire/feature"
 )
 
 // info returns the balancer's details of an error; nil if the error does not come from
@@ -107,6 +109,19 @@ func (e *examination) checkBalancer(ctx context.Context) bool {
 	return true
 }
 
+// release fails if this release's SDKs and programs refuse the balancer. It reports nothing otherwise.
+func (e *examination) release(context.Context) {
+	if e.info == nil || slices.Contains(e.info.GetFeatures(), feature.Release) {
+		return
+	}
+	e.found(Finding{
+		Check: "release", Status: Fail,
+		Said: "the balancer is older than " + feature.Release + ", or shares its store with one that is, " +
+			"so clients and workers of " + feature.Release + " refuse it",
+		Do: `upgrade the balancers first; "reparto nodes" shows the version of each one that shares the store`,
+	})
+}
+
 // health makes the health checks that load balancers make.
 func (e *examination) health(ctx context.Context) {
 	serving := func(service string) (healthpb.HealthCheckResponse_ServingStatus, error) {
@@ -124,7 +139,6 @@ func (e *examination) health(ctx context.Context) {
 		e.found(Finding{Check: "health", Status: Fail, Said: all.String() + ": the balancer is stopping, and takes nothing new", Do: "wait for its successor, or start one"})
 		return
 	}
-	// An older balancer does not know this name and returns an error.
 	if keeps, err := serving("reparto.v1.TaskService/Enqueue"); err == nil && keeps != healthpb.HealthCheckResponse_SERVING {
 		f := Finding{Check: "health", Status: Warn, Said: "SERVING, but nothing can be enqueued", Do: "see the balancer's log for what is wrong with its store"}
 		if why := e.info.GetStoreError(); why != "" {

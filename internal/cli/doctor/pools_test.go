@@ -1,16 +1,11 @@
 package doctor
 
 import (
-	"context"
 	"fmt"
 	"slices"
 	"testing"
 
-	"google.golang.org/grpc"
-
 	pb "reparto/gen/reparto/v1"
-	"reparto/internal/api"
-	"reparto/internal/engine/dispatch"
 )
 
 func TestPools_Rights_DecideBetweenOKAndSkip(t *testing.T) {
@@ -21,26 +16,6 @@ func TestPools_Rights_DecideBetweenOKAndSkip(t *testing.T) {
 	} {
 		b, token := guarded(t, rights)
 		b.examine(t, withToken(b, token, Options{Largest: -1})).want(t, "pools", want.Status, want.Said)
-	}
-}
-
-func TestPools_BalancerLacksTheMethod_IsSkipped(t *testing.T) {
-	b := serve(t, listenTCP(t), api.Options{}, dispatch.Options{})
-	misname := func(
-		ctx context.Context, method string, req, resp any, conn *grpc.ClientConn, invoke grpc.UnaryInvoker, o ...grpc.CallOption,
-	) error {
-		if method == pb.AdminService_ListPoolProblems_FullMethodName {
-			method += "OfALaterVersion"
-		}
-		return invoke(ctx, method, req, resp, conn, o...)
-	}
-	dial := b.options(Options{}).Dial
-	r := b.examine(t, Options{Largest: -1, Dial: func(more ...grpc.DialOption) (*grpc.ClientConn, error) {
-		return dial(append(more, grpc.WithChainUnaryInterceptor(misname))...)
-	}})
-	r.want(t, "pools", Skip, "too old")
-	if r.Failed() {
-		t.Errorf("something has failed: %+v", r.Findings)
 	}
 }
 

@@ -206,13 +206,6 @@ func TestRead_StoreFails_ReturnsTheError(t *testing.T) {
 	}
 }
 
-func TestRead_OlderBalancer_GetsNoFilterThatItWouldIgnore(t *testing.T) {
-	b := join(3)
-	if run, err := Read(t.Context(), b, b.tasks[0], Options{NoDependents: true}); err != nil || !run.Incomplete || b.calls.Load() > 0 {
-		t.Error(run, b.calls.Load(), err)
-	}
-}
-
 func TestRead_LargeJoin_TakesFewCallsUnlessThorough(t *testing.T) {
 	b := join(500)
 	b.add("unrelated", "ocr", Succeeded)

@@ -80,7 +80,7 @@ func (r *Run) triesAgainLater(c *call) bool {
 
 // commit blocks until the journal has what is Needed. Calls that come while a record is on its way share the next.
 func (r *Run) commit(c *call, except journal.ID) error {
-	for mark := r.journal.Needed(except); r.host.Journals && !r.journal.Confirmed(mark); {
+	for mark := r.journal.Needed(except); !r.host.Dry && !r.journal.Confirmed(mark); {
 		if err := r.closed(c); err != nil && !c.saving {
 			return err
 		}

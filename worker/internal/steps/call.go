@@ -345,7 +345,7 @@ type outcome struct {
 // receive closes a call when it is the turn of its outcome.
 func (r *Run) receive(ctx context.Context, c *call, o outcome) {
 	var savedError []byte
-	if o.err != nil && o.replay == nil && r.host.Journals && !r.waits.over.Load() {
+	if o.err != nil && o.replay == nil && !r.host.Dry && !r.waits.over.Load() {
 		savedError = standin.Save(o.err)
 	}
 	r.mu.Lock()

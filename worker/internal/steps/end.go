@@ -129,7 +129,7 @@ func (r *Run) end(exit Exit) (end Ending) {
 	default:
 		end.Again = r.prepareRetry(err, r.tellAlikeApart(escaped))
 	}
-	if r.host.Journals {
+	if !r.host.Dry {
 		end.Journal, end.Replaces = r.journal.Last(end.GivesBack())
 		end.Failed, end.Repeated = r.takeFailed(), r.takeRepeated()
 	}
@@ -162,7 +162,7 @@ func (r *Run) beatsSuspension(escaped []*received) bool {
 // suspension ends a pass that was unwound.
 func (r *Run) suspension() (end Ending) {
 	for _, w := range r.waits.unwound {
-		for _, name := range w.suspend.GetSignals() { // the result may reach an older balancer
+		for _, name := range w.suspend.GetSignals() {
 			end.Waits = append(end.Waits, &pb.Suspend{Signal: name})
 		}
 		if w.suspend != nil && len(w.suspend.GetSignals()) == 0 {
@@ -172,7 +172,7 @@ func (r *Run) suspension() (end Ending) {
 			end.Waits = append(end.Waits, w.timeout.suspend())
 		}
 	}
-	if len(r.waits.unwound) > 1 && r.ordersWaits() {
+	if len(r.waits.unwound) > 1 && !r.host.Dry {
 		r.journal.KeepCalls()
 	}
 	if !r.waits.turnedAway {

@@ -29,7 +29,7 @@ const charge, release, other = "e&\xc0\x95'\xb7\x06\x92", "\xda\xcej<\xdc\xfc\x9
 
 func TestRun_StoredRecord_IsReplayed(t *testing.T) {
 	saved := []*pb.Step{{Name: "release", Value: []byte("1")}, {Name: "other", Value: []byte("2")}}
-	r := NewRun(Host{Attempt: t.Context(), Journals: true}, State{Steps: saved, Records: [][]byte{[]byte(storedRecord)}})
+	r := NewRun(Host{Attempt: t.Context()}, State{Steps: saved, Records: [][]byte{[]byte(storedRecord)}})
 	never := func(context.Context) ([]byte, error) { return nil, errors.New("the step has run again") }
 	values := make(chan []byte, 1)
 	go func() {

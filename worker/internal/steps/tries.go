@@ -120,10 +120,10 @@ func (r *Run) chooseSleep(step string, t *try) {
 	}
 }
 
-// isSpent reports whether a sleep belongs to an earlier round of tries. Without a journal, each pass begins with the
+// isSpent reports whether a sleep belongs to an earlier round of tries. Without room in the journal, each pass begins with the
 // first try, so the sleeps of earlier passes belong to this round.
 func (r *Run) isSpent(pause string) bool {
-	return r.used[pause] || r.saved[pause].kind == sleep && r.host.Journals && !r.journal.Full()
+	return r.used[pause] || r.saved[pause].kind == sleep && !r.host.Dry && !r.journal.Full()
 }
 
 var pauseSuffix = regexp.MustCompile(`.~retry/\d+$`)

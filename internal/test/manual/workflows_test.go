@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"reparto/client"
+	"reparto/client/admin"
 	"reparto/worker"
 )
 
@@ -89,10 +90,10 @@ func checkChildren(e *example) {
 	e.equal(ok, true)
 	e.equal(failure.Reason, "DEPENDENCY_FAILED")
 
-	e.must(e.client.Pause(e.ctx, "resize"))
+	e.must(admin.New(e.client).Pause(e.ctx, "resize"))
 	parent := e.enqueue("upload", "4")
 	e.outcome(parent)
-	e.must(e.client.Resume(e.ctx, "resize"))
+	e.must(admin.New(e.client).Resume(e.ctx, "resize"))
 	e.equal(e.outcome(e.tasks(client.Filter{ParentID: parent})[0].ID), 40)
 
 	release := e.hold("post")
@@ -138,7 +139,7 @@ func checkSignals(e *example) {
 }
 
 func checkDigest(e *example) {
-	e.must(e.client.Pause(e.ctx, "digest"))
+	e.must(admin.New(e.client).Pause(e.ctx, "digest"))
 	id := e.enqueue("digest", "7")
 	e.signal(id, "other", "paid")
 	payload := id
@@ -148,7 +149,7 @@ func checkDigest(e *example) {
 	e.outcome(e.enqueue("announce", payload))
 
 	release := e.hold("mailNotes")
-	e.must(e.client.Resume(e.ctx, "digest"))
+	e.must(admin.New(e.client).Resume(e.ctx, "digest"))
 	e.equal(e.calls("mailNotes", 1)[0], `7 ["paid","shipped"]`)
 	refusesWith := func(reason string) {
 		e.Helper()

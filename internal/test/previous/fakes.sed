@@ -1,0 +1,16 @@
+# .ci/previous edits the last release's tests with this script, so that their fake balancers announce the name that
+# today's SDKs need. Empty it at a release: that release's fakes take the name from the SDK.
+
+# Go
+/Features/ s/\[\]string\{/&"0.12", /
+/Features/! s/&pb\.(Ack|ClientLimits)\{/&Features: []string{"0.12"}, /
+# Today's fake acknowledges results, unless a test does that itself.
+/^func \(b \*balancer\) acceptKeeping/,/^}/ s/k := b\.awaitRegistration\(t\)/&; k.withholdsAcks.Store(true)/
+
+# Python
+s/SubmitStreamResponse\(limits=\{/&"features": ["0.12"], /
+s/ServerInfo\(features=\[/&"0.12", /
+
+# TypeScript
+s/yield \{ (ack|limits): \{/& features: ["0.12"],/
+s/features: \["cluster-views"/&, "0.12"/

@@ -2,32 +2,14 @@ package worker
 
 import (
 	"bytes"
-	"context"
 	"log/slog"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	pb "reparto/gen/reparto/v1"
-	"reparto/internal/wire/feature"
 )
-
-// fakeAdmin answers GetServerInfo for a balancer.
-type fakeAdmin struct {
-	pb.UnimplementedAdminServiceServer
-	old   atomic.Bool
-	asked atomic.Int32
-}
-
-func (a *fakeAdmin) GetServerInfo(context.Context, *pb.GetServerInfoRequest) (*pb.GetServerInfoResponse, error) {
-	a.asked.Add(1)
-	if a.old.Load() {
-		return &pb.GetServerInfoResponse{Features: []string{"forward"}}, nil
-	}
-	return &pb.GetServerInfoResponse{Features: announced}, nil
-}
 
 func (b *balancer) wantNoRegistration(t *testing.T, d time.Duration) {
 	t.Helper()

@@ -70,7 +70,7 @@ func TestCopy_OfAPodsCheckpoint_MovesAllToPostgres(t *testing.T) {
 	s.wantFilled()
 }
 
-func TestMigrate_BesideABalancer_ChangesOnlyIndexes(t *testing.T) {
+func TestMigrate_BesideABalancer_KeepsIndexesAndTasks(t *testing.T) {
 	testkit.Long(t)
 	t.Parallel()
 	s := newShell(t)
@@ -81,10 +81,6 @@ func TestMigrate_BesideABalancer_ChangesOnlyIndexes(t *testing.T) {
 	todays := s.run(indexes)
 
 	s.run(s.recipe("operate/postgres.md", "store migrate"))
-	if s.run(indexes) == todays {
-		t.Error("the indexes for older balancers were not built")
-	}
-	s.run(s.recipe(olderReleases, "--drop-older-indexes"))
 	s.want(indexes, todays)
 	s.wantFilled()
 }

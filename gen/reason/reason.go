@@ -42,7 +42,7 @@ const (
 	// of one that has succeeded.
 	TaskNotFinished Reason = "TASK_NOT_FINISHED"
 	// FAILED_PRECONDITION: the store can't list tasks by time, since it is still indexing those
-	// of an older version, or its tables were not migrated. The order by id works.
+	// of an older version. The order by id works.
 	NotIndexed Reason = "NOT_INDEXED"
 	// CANCELLED: the task was cancelled.
 	TaskCancelled Reason = "TASK_CANCELLED"
@@ -202,8 +202,8 @@ const (
 	FateUnknown Reason = "FATE_UNKNOWN"
 	// INVALID_ARGUMENT: the options of the client contradict each other.
 	Options Reason = "OPTIONS"
-	// UNIMPLEMENTED: the balancer is too old for an option or a call, which had no effect.
-	// Update the balancer. Metadata `feature` names the missing one of
+	// UNIMPLEMENTED: the balancer, or another one on its store, is too old for the call, which had no effect.
+	// Upgrade the balancers. Metadata `feature` names the release that is missing from
 	// GetServerInfoResponse.features, or `method` the missing call.
 	FeatureMissing    Reason = "FEATURE_MISSING"
 	Function          Reason = "FUNCTION"

@@ -18,7 +18,6 @@ import (
 	"reparto/internal/store/memory"
 	"reparto/internal/test/testkit"
 	"reparto/internal/test/testkit/apitest"
-	"reparto/internal/wire/feature"
 )
 
 func serveGraphs(t *testing.T) *house {
@@ -201,14 +200,6 @@ func TestAfter_BadInput_IsRefusedWithItsCause(t *testing.T) {
 	}
 	_, err = pb.NewScheduleServiceClient(h.conn).PutSchedule(h.ctx, &pb.PutScheduleRequest{Schedule: &pb.Schedule{ScheduleId: "s", Cron: []string{"* * * * *"}, Task: step("", "f", "a")}})
 	wants(t, err, refused{code: codes.InvalidArgument, reason: "AFTER", field: "after"})
-}
-
-func TestAfter_OlderBalancerSharesTheStore_IsRefused(t *testing.T) {
-	h := serve(t, dispatch.Options{Store: memory.New()}, api.Options{Features: func() feature.Set { return feature.Unannounced }})
-	results := h.tryGraph(step("a", "f"), step("b", "f", "a"))
-	if e := results[1].Error; results[0].Error != nil || e.GetReason() != "FEATURE_MISSING" || e.Metadata["feature"] != "after" {
-		t.Errorf("got %v", results)
-	}
 }
 
 func TestAfter_DependencyIsRefused_SoAreItsDependents(t *testing.T) {

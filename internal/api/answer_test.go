@@ -12,7 +12,6 @@ import (
 	"reparto/internal/api"
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/store/memory"
-	"reparto/internal/wire/feature"
 )
 
 func question(id string, after ...string) *pb.EnqueueTask {
@@ -191,13 +190,4 @@ func TestAnswerRight_CoversOnlyManualTasksOfItsFunctions(t *testing.T) {
 	if got := h.node("a"); string(got.Payload) != "40 EUR" || got.Attempts[0].AnsweredBy != "approver" {
 		t.Errorf("the approver reads %v", got)
 	}
-}
-
-func TestManual_OlderBalancerOnTheStore_IsRefused(t *testing.T) {
-	h := serve(t, dispatch.Options{Store: memory.New()}, api.Options{Features: func() feature.Set { return feature.All &^ feature.Manual }})
-	missing := refused{code: codes.Unimplemented, reason: "FEATURE_MISSING"}
-	_, err := h.tasks.RunTask(h.ctx, &pb.RunTaskRequest{Task: question("")})
-	wants(t, err, missing)
-	_, err = h.services.PutSchedule(h.ctx, &pb.PutScheduleRequest{Schedule: &pb.Schedule{ScheduleId: "s", Cron: []string{"@daily"}, Task: question("")}})
-	wants(t, err, missing)
 }

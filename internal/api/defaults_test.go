@@ -15,7 +15,6 @@ import (
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/store/memory"
 	"reparto/internal/test/testkit/apitest"
-	"reparto/internal/wire/feature"
 )
 
 func (h *house) setDefaults(function string, attempts int32, timeout, retention time.Duration) error {
@@ -99,7 +98,7 @@ func TestFunctionDefaults_ServiceCall_IsRepeatedOnlyIfItsMethodAllows(t *testing
 	}
 }
 
-func TestFunctionDefaults_OutOfRangeOrBesideAnOlderBalancer_AreRefused(t *testing.T) {
+func TestFunctionDefaults_OutOfRange_AreRefused(t *testing.T) {
 	o := dispatch.Options{Store: memory.New(), MaxRetention: 48 * time.Hour, FileLimits: map[string]task.FunctionLimits{"filed": {Defaults: task.FunctionDefaults{Retention: 72 * time.Hour}}}}
 	h := serve(t, o, api.Options{})
 	for _, err := range []error{
@@ -111,6 +110,4 @@ func TestFunctionDefaults_OutOfRangeOrBesideAnOlderBalancer_AreRefused(t *testin
 	if l, _ := h.d.FunctionLimits("filed"); l.Defaults.Retention != o.MaxRetention {
 		t.Errorf("the file's retention became %v", l.Defaults.Retention)
 	}
-	mixed := serve(t, dispatch.Options{}, api.Options{Features: func() feature.Set { return feature.Unannounced }})
-	wants(t, mixed.setDefaults("f", 5, 0, 0), refused{codes.Unimplemented, "FEATURE_MISSING", "", false})
 }

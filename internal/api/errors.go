@@ -163,11 +163,11 @@ func Refuse(err error) error {
 		return overLimit(over)
 	}
 	if errors.Is(err, task.ErrNoEdges) {
-		return NewRefusal(codes.FailedPrecondition, reason.NotIndexed, task.ErrNoEdges.Error()+`: wait until it is built; in PostgreSQL, "reparto store migrate" builds it`)
+		return NewRefusal(codes.FailedPrecondition, reason.NotIndexed, task.ErrNoEdges.Error()+`: wait until it is built`)
 	}
 	if errors.Is(err, task.ErrUnindexed) {
 		return NewRefusal(codes.FailedPrecondition, reason.NotIndexed, task.ErrUnindexed.Error()+
-			`: list by id, or wait until it is built; in PostgreSQL, "reparto store migrate" builds it`)
+			`: list by id, or wait until it is built`)
 	}
 	if first, ok := errors.AsType[*dispatch.KeyInUseError](err); ok {
 		r := &refusal{

@@ -20,7 +20,6 @@ import (
 	"reparto/internal/store/memory"
 	"reparto/internal/store/storetest"
 	"reparto/internal/test/testkit/apitest"
-	"reparto/internal/wire/feature"
 )
 
 // history returns a store with the tasks a to d, which were enqueued in the order c, a, d, b. All but d have
@@ -156,15 +155,6 @@ func TestFailedRetention_OfBalancerOrTask_DecidesWhenATaskAndItsCallbackAreForgo
 	wants(t, err, invalidField("failed_retention"))
 }
 
-func TestFailedRetention_OlderBalancerOnTheStore_IsRefused(t *testing.T) {
-	h := serve(t, dispatch.Options{Store: memory.New()}, api.Options{Features: func() feature.Set { return feature.Unannounced }})
-	kept, missing := &pb.EnqueueTask{Function: "f", FailedRetention: durationpb.New(time.Hour)}, refused{code: codes.Unimplemented, reason: "FEATURE_MISSING"}
-	_, err := h.tasks.RunTask(h.ctx, &pb.RunTaskRequest{Task: kept})
-	wants(t, err, missing)
-	_, err = h.services.PutSchedule(h.ctx, &pb.PutScheduleRequest{Schedule: &pb.Schedule{ScheduleId: "s", Cron: []string{"@daily"}, Task: kept}})
-	wants(t, err, missing)
-}
-
 // shortScans is a store that examines two tasks for a page.
 type shortScans struct{ *memory.Store }
 
@@ -190,42 +180,38 @@ func TestListTasks_Answerer_GetsNoTokenWithTheIDOfAHiddenTask(t *testing.T) {
 }
 
 func TestListings_Owner_GetsNoTokenWithTheIDOfAnotherOwner(t *testing.T) {
-	for name, features := range map[string]feature.Set{"alone": feature.All, "beside an older balancer": feature.Unannounced} {
-		t.Run(name, func(t *testing.T) {
-			d, as := apitest.Principals(t, map[string]string{"shop": `submit: [f]`, "bank": `submit: [f]`})
-			store, o := shortScans{memory.New()}, api.Options{Directory: d, Features: func() feature.Set { return features }}
-			h, other := serve(t, dispatch.Options{Store: store}, o), serve(t, dispatch.Options{Store: store}, o)
-			shop, bank := as(h.ctx, "shop"), as(h.ctx, "bank")
-			for _, id := range slices.Concat([]string{"a"}, numbered("secret", 7), []string{"z"}) {
-				if h.ctx = bank; len(id) == 1 {
-					h.ctx = shop
-				}
-				h.graph(step(id, "f"))
-			}
-			for _, order := range []pb.TaskOrder{pb.TaskOrder_TASK_ORDER_ID, pb.TaskOrder_TASK_ORDER_ENQUEUED} {
-				ids, pages := "", 0
-				for req := (&pb.ListTasksRequest{Order: order}); pages == 0 || req.PageToken != ""; pages++ {
-					page, err := h.tasks.ListTasks(shop, req)
-					if text, _ := base64.RawURLEncoding.DecodeString(page.GetNextPageToken()); err != nil || bytes.Contains(text, []byte("secret")) {
-						t.Fatalf("a page ends at %q: %v", text, err)
-					}
-					for _, found := range page.Tasks {
-						ids += found.TaskId
-					}
-					h, other, req.PageToken = other, h, page.NextPageToken
-					if order == pb.TaskOrder_TASK_ORDER_ID && req.PageToken != "" {
-						rest, err := h.tasks.CancelTasks(shop, &pb.CancelTasksRequest{Filter: &pb.TaskFilter{Function: "f"}, DryRun: true, PageToken: req.PageToken})
-						if rest.GetMatched() != 1 {
-							t.Errorf("a bulk action continues with %v, %v", rest, err)
-						}
-					}
-				}
-				if short := pages > 2; ids != "za" || short != (features == feature.All) {
-					t.Errorf("%v: %d pages have %q", order, pages, ids)
-				}
-			}
-			_, err := h.tasks.ListTasks(shop, &pb.ListTasksRequest{PageToken: base64.RawURLEncoding.EncodeToString([]byte("s/damaged"))})
-			wants(t, err, invalidField("page_token"))
-		})
+	d, as := apitest.Principals(t, map[string]string{"shop": `submit: [f]`, "bank": `submit: [f]`})
+	store, o := shortScans{memory.New()}, api.Options{Directory: d}
+	h, other := serve(t, dispatch.Options{Store: store}, o), serve(t, dispatch.Options{Store: store}, o)
+	shop, bank := as(h.ctx, "shop"), as(h.ctx, "bank")
+	for _, id := range slices.Concat([]string{"a"}, numbered("secret", 7), []string{"z"}) {
+		if h.ctx = bank; len(id) == 1 {
+			h.ctx = shop
+		}
+		h.graph(step(id, "f"))
 	}
+	for _, order := range []pb.TaskOrder{pb.TaskOrder_TASK_ORDER_ID, pb.TaskOrder_TASK_ORDER_ENQUEUED} {
+		ids, pages := "", 0
+		for req := (&pb.ListTasksRequest{Order: order}); pages == 0 || req.PageToken != ""; pages++ {
+			page, err := h.tasks.ListTasks(shop, req)
+			if text, _ := base64.RawURLEncoding.DecodeString(page.GetNextPageToken()); err != nil || bytes.Contains(text, []byte("secret")) {
+				t.Fatalf("a page ends at %q: %v", text, err)
+			}
+			for _, found := range page.Tasks {
+				ids += found.TaskId
+			}
+			h, other, req.PageToken = other, h, page.NextPageToken
+			if order == pb.TaskOrder_TASK_ORDER_ID && req.PageToken != "" {
+				rest, err := h.tasks.CancelTasks(shop, &pb.CancelTasksRequest{Filter: &pb.TaskFilter{Function: "f"}, DryRun: true, PageToken: req.PageToken})
+				if rest.GetMatched() != 1 {
+					t.Errorf("a bulk action continues with %v, %v", rest, err)
+				}
+			}
+		}
+		if ids != "za" || pages <= 2 {
+			t.Errorf("%v: %d pages have %q", order, pages, ids)
+		}
+	}
+	_, err := h.tasks.ListTasks(shop, &pb.ListTasksRequest{PageToken: base64.RawURLEncoding.EncodeToString([]byte("s/damaged"))})
+	wants(t, err, invalidField("page_token"))
 }

@@ -6,14 +6,12 @@ import (
 	"testing"
 	"time"
 
-	"google.golang.org/grpc/codes"
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/api"
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/store/memory"
-	"reparto/internal/wire/feature"
 )
 
 var strictOrder = &pb.FunctionLimits{KeyOrder: pb.KeyOrder_KEY_ORDER_STRICT}
@@ -30,19 +28,6 @@ func serveLimited(t *testing.T, store dispatch.Store, l *pb.FunctionLimits) *hou
 		t.Fatal(err)
 	}
 	return h
-}
-
-func TestSetFunctionLimits_BesideAnOlderBalancer_RefusesWhatThatLacks(t *testing.T) {
-	h := serve(t, dispatch.Options{Store: memory.New()}, api.Options{Features: func() feature.Set { return feature.Unannounced }})
-	for _, l := range []*pb.FunctionLimits{
-		strictOrder, {Scope: pb.Scope_SCOPE_CLUSTER}, {KeyDebounce: durationpb.New(time.Second)},
-		{KeyMaxRunningFor: []*pb.KeyMaxRunning{{Pattern: "a"}}}, {KeyRateFor: []*pb.KeyRate{{Pattern: "a"}}},
-	} {
-		wants(t, h.limit("f", l), refused{code: codes.Unimplemented, reason: "FEATURE_MISSING"})
-	}
-	if err := h.limit("f", &pb.FunctionLimits{MaxRunning: 1, Scope: pb.Scope_SCOPE_BALANCER}); err != nil {
-		t.Error(err)
-	}
 }
 
 func TestEnqueue_StrictOrder_RefusesTheTasksAfterARefusedOneOfTheirKey(t *testing.T) {

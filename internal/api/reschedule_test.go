@@ -16,7 +16,6 @@ import (
 	"reparto/internal/core/balance"
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/store/memory"
-	"reparto/internal/wire/feature"
 )
 
 func inAnHour(id, function string) *pb.EnqueueTask {
@@ -139,18 +138,6 @@ func TestRescheduleTask_TaskOfAnother_KeepsItsTime(t *testing.T) {
 	}
 	if resp, err := h.tasks.RescheduleTask(h.ctx, req); resp.GetTask().GetState() != pb.TaskState_TASK_STATE_QUEUED {
 		t.Errorf("its owner gets %v, %v", resp, err)
-	}
-}
-
-func TestRescheduleTask_OlderBalancerOnTheStore_IsRefusedByName(t *testing.T) {
-	older := api.Options{Features: func() feature.Set { return feature.All &^ feature.Reschedule }}
-	h := serve(t, dispatch.Options{Store: memory.New()}, older)
-	_, one := h.tasks.RescheduleTask(h.ctx, &pb.RescheduleTaskRequest{TaskId: "a"})
-	_, all := h.tasks.RescheduleTasks(h.ctx, &pb.RescheduleTasksRequest{Filter: &pb.TaskFilter{Function: "f"}})
-	for _, err := range []error{one, all} {
-		if got := wants(t, err, refused{code: codes.Unimplemented, reason: "FEATURE_MISSING"}); got["feature"] != "reschedule" {
-			t.Errorf("the metadata are %v", got)
-		}
 	}
 }
 

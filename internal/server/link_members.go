@@ -17,7 +17,7 @@ const (
 	// joinPatience is how long a balancer may take from opening the store to joining the link.
 	joinPatience = 30 * time.Second
 
-	unlinkedRemedy = "start every reparto-balancer of this database with --link store, which needs 0.7.0 or later"
+	unlinkedRemedy = "start every reparto-balancer of this database with --link store"
 )
 
 // watchMembers reports the balancers that share the store and are not on its link, until ctx ends. Such a balancer

@@ -135,21 +135,3 @@ func TestLinkSteps_WorkerMayNotSubmitTheChild_IsRefused(t *testing.T) {
 		}
 	})
 }
-
-func TestLinkSteps_OlderOwner_IsNamedInTheRefusal(t *testing.T) {
-	simulate(t, func(t *testing.T, s *site) {
-		old := s.balancer("old", s.meddled(func(m *linkpb.Message) int {
-			if m.Hello != nil {
-				m.Hello.Saves = false
-			}
-			for _, t := range m.GetAssign().GetTasks() {
-				t.TakesSaves = false
-			}
-			return 1
-		}))
-		s.balancer("b", s.meddled(sendOnce)).work(orderHandlers(new(atomic.Int32)), 1)
-		if f := fmt.Sprint(old.runOrder().Err); !strings.Contains(f, "FEATURE_MISSING") || !strings.Contains(f, "balancer old") {
-			t.Errorf("the failure is %+v", f)
-		}
-	})
-}

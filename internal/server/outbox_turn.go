@@ -20,7 +20,7 @@ var askRelay = mail.NewTopic[*linkpb.AskRelay, *linkpb.RelayState]("ask-relay")
 // lone balancer, the workers stay with the old one, and a row that the new one took would wait for the whole overlap.
 //
 // The rows are left only to a balancer that has just answered that it relays and has workers. So this balancer relays
-// beside one that has no relay, is stopping, hangs, has died, or is too old for the question.
+// beside one that has no relay, is stopping, hangs or has died.
 type outboxTurn struct {
 	log        *slog.Logger
 	others     mail.Carrier

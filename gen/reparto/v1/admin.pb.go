@@ -345,7 +345,7 @@ const (
 	// While its key has an unfinished task, the new one is dropped, whatever its payload. Submit waits
 	// for the outcome of the first. Enqueue answers with its id and `existed`, or with KEY_IN_USE if
 	// the new task has an id. Callbacks and tasks with `after` wait instead. It implies SCOPE_CLUSTER,
-	// excludes `key_order` and `key_debounce`, and needs the feature `keep-first`.
+	// and excludes `key_order` and `key_debounce`.
 	// A task with `unique` is dropped only for one that holds the same value, and otherwise waits too.
 	OnLimit_ON_LIMIT_KEEP_FIRST OnLimit = 4
 )
@@ -863,7 +863,7 @@ type Worker struct {
 	// Register.no_prefetch: another one may run a task meanwhile.
 	IdleForStore *durationpb.Duration `protobuf:"bytes,16,opt,name=idle_for_store,json=idleForStore,proto3" json:"idle_for_store,omitempty"`
 	// Attempts that it has failed since it connected, and timeouts that count against it. Waits and
-	// snoozes are no failures. Older balancers set neither this field nor the next two.
+	// snoozes are no failures.
 	TasksFailed int64 `protobuf:"varint,17,opt,name=tasks_failed,json=tasksFailed,proto3" json:"tasks_failed,omitempty"`
 	// The functions for which it is failing: five tasks in a row have failed there while other workers
 	// have succeeded, the latest within a minute.
@@ -2602,15 +2602,14 @@ type FunctionLimits struct {
 	KeyMaxRunningFor []*KeyMaxRunning `protobuf:"bytes,11,rep,name=key_max_running_for,json=keyMaxRunningFor,proto3" json:"key_max_running_for,omitempty"`
 	KeyRateFor       []*KeyRate       `protobuf:"bytes,12,rep,name=key_rate_for,json=keyRateFor,proto3" json:"key_rate_for,omitempty"`
 	// The options of new tasks that name none; see EnqueueTask. 0 or absent: the balancer's
-	// default. They need the feature `function-defaults`.
+	// default.
 	DefaultMaxAttempts    int32                `protobuf:"varint,13,opt,name=default_max_attempts,json=defaultMaxAttempts,proto3" json:"default_max_attempts,omitempty"`
 	DefaultAttemptTimeout *durationpb.Duration `protobuf:"bytes,14,opt,name=default_attempt_timeout,json=defaultAttemptTimeout,proto3" json:"default_attempt_timeout,omitempty"`
 	DefaultRetention      *durationpb.Duration `protobuf:"bytes,15,opt,name=default_retention,json=defaultRetention,proto3" json:"default_retention,omitempty"`
 	// The longest wait of a key with `key_debounce`: from that period to 240 h. 0 or absent: ten
-	// periods. It needs the feature `debounce-max`.
+	// periods.
 	KeyDebounceMax *durationpb.Duration `protobuf:"bytes,16,opt,name=key_debounce_max,json=keyDebounceMax,proto3" json:"key_debounce_max,omitempty"`
-	// `balance` and `max_wait` need the feature `balancing`. So that an older client can't remove them
-	// unawares, SetFunctionLimits keeps each that is absent from these limits. To remove them, send
+	// SetFunctionLimits keeps `balance` and `max_wait` if they are absent from these limits. To remove them, send
 	// BALANCE_ROUND_ROBIN and a `max_wait` of 0, or no limits at all.
 	Balance Balance `protobuf:"varint,17,opt,name=balance,proto3,enum=reparto.v1.Balance" json:"balance,omitempty"`
 	// 1 ms to 24 h. A submitted task that has waited for so long, and has had no attempt, ends with
@@ -4040,57 +4039,14 @@ type GetServerInfoResponse struct {
 	// not identified, so that everyone may do everything.
 	Caller *Principal `protobuf:"bytes,16,opt,name=caller,proto3" json:"caller,omitempty"`
 	// The versions of the contract that the balancer serves, as protobuf packages, oldest
-	// first: "reparto.v1". Within a version, fields and methods are only added. Empty: an
-	// older balancer, which serves "reparto.v1".
+	// first: "reparto.v1". Within a version, fields and methods are only added.
 	ContractVersions []string `protobuf:"bytes,17,rep,name=contract_versions,json=contractVersions,proto3" json:"contract_versions,omitempty"`
-	// The named features that a request may use. With a shared store: those that all live
-	// balancers have. A balancer ignores fields that it does not know, so a client must not
-	// send an option whose feature is missing here: the SDKs fail with FEATURE_MISSING.
+	// RELEASES. Each name such as "0.12" says that this balancer, and all that share its store, know the contract of
+	// that release. A balancer ignores fields that it does not know. So a client or worker looks for the name of its own
+	// release once for each connection, and sends no task and no `register` without it: the SDKs fail with
+	// FEATURE_MISSING. In a rolling upgrade, the name appears when the last balancer has been replaced.
 	//
-	//	after           EnqueueTask.after, TaskFilter.waiting
-	//	age             EnqueueTask.age
-	//	balancing       `balance` and `max_wait` of FunctionLimits
-	//	blobs           payload_ref
-	//	callbacks       on_finish
-	//	cluster-counts  `cluster` of GetServerInfo and ListFunctions
-	//	cluster-limits  `scope`, `key_order` and `key_debounce` of FunctionLimits
-	//	cluster-views   `cluster` of ListWorkers, ListKeys and ListTextPeers; it depends only on
-	//	                the balancer that answers
-	//	debounce-max    FunctionLimits.key_debounce_max
-	//	dependents      TaskFilter.after, include_dependents
-	//	error-types     TaskFilter.error_type
-	//	keep-first      ON_LIMIT_KEEP_FIRST
-	//	manual          EnqueueTask.manual, TaskFilter.manual, AnswerTask
-	//	reschedule      RescheduleTask, RescheduleTasks
-	//	retry-from      RetryTaskRequest.from_name
-	//	failed-steps    RetryTaskRequest.repeat_failed and repeat_steps, Task.failed_steps
-	//	step-keys       AssignTask.key_seed
-	//	signals         SendSignal; see also Ack.features, as for the next two
-	//	clean-up        Child.on_abort
-	//	omit-result     Child.omit_result
-	//	receive-any     Receive.signals; see also Ack.features, as for the next two
-	//	wait-order      Save.poll, Receive.timeout
-	//	begin-again     Save.begin_again
-	//	drop-signal     RetryTaskRequest.drop_signal
-	//	repair          RepairTask
-	//	forward         Register.forwards; it depends only on the balancer that answers
-	//	steps           TaskFilter.parent_id and no_parent; see also Ack.saves
-	//	extended-cron   L, #, ? and full names in Schedule.cron
-	//	failed-retention  EnqueueTask.failed_retention
-	//	function-defaults  `default_max_attempts`, `default_attempt_timeout` and
-	//	                `default_retention` of FunctionLimits
-	//	keep-paused     PutScheduleRequest.keep_paused
-	//	key-filter      TaskFilter.key
-	//	key-patterns    `key_max_running_for` and `key_rate_for` of FunctionLimits
-	//	keys            key
-	//	linger          linger, linger_ms
-	//	output          TaskService.ReadOutput
-	//	task-filters    ListTasksRequest.filter, beyond `state` and `function`
-	//	task-order      ListTasksRequest.order
-	//	unique          EnqueueTask.unique and unique_until_start
-	//
-	// Empty: an older balancer. If it has `contract_versions`, it has blobs, callbacks,
-	// cluster-counts, keys, linger and task-filters; otherwise it has none.
+	// The other names are constant. The SDKs of 0.11.0 look for them.
 	Features []string `protobuf:"bytes,18,rep,name=features,proto3" json:"features,omitempty"`
 	// Absent if the balancer works alone, or if the caller may not observe and has not set `cluster`.
 	Coverage *Coverage `protobuf:"bytes,20,opt,name=coverage,proto3" json:"coverage,omitempty"`
@@ -4098,7 +4054,7 @@ type GetServerInfoResponse struct {
 	// caller may not observe.
 	Stalls []*Stall `protobuf:"bytes,21,rep,name=stalls,proto3" json:"stalls,omitempty"`
 	// The balancer's --node, or else the name of its host. With `store`, it identifies the balancer
-	// across restarts. It may be empty if the store is in memory, or the balancer is older.
+	// across restarts. It may be empty if the store is in memory.
 	Node string `protobuf:"bytes,30,opt,name=node,proto3" json:"node,omitempty"`
 	// With `cluster`: the balancers whose tasks no other one has the memory to adopt now, each with the
 	// bytes that are missing. Empty if the caller may not observe.

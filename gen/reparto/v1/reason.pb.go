@@ -67,7 +67,7 @@ const (
 	// of one that has succeeded.
 	Reason_TASK_NOT_FINISHED Reason = 9
 	// FAILED_PRECONDITION: the store can't list tasks by time, since it is still indexing those
-	// of an older version, or its tables were not migrated. The order by id works.
+	// of an older version. The order by id works.
 	Reason_NOT_INDEXED Reason = 342
 	// CANCELLED: the task was cancelled.
 	Reason_TASK_CANCELLED Reason = 10
@@ -227,8 +227,8 @@ const (
 	Reason_FATE_UNKNOWN Reason = 123
 	// INVALID_ARGUMENT: the options of the client contradict each other.
 	Reason_OPTIONS Reason = 124
-	// UNIMPLEMENTED: the balancer is too old for an option or a call, which had no effect.
-	// Update the balancer. Metadata `feature` names the missing one of
+	// UNIMPLEMENTED: the balancer, or another one on its store, is too old for the call, which had no effect.
+	// Upgrade the balancers. Metadata `feature` names the release that is missing from
 	// GetServerInfoResponse.features, or `method` the missing call.
 	Reason_FEATURE_MISSING    Reason = 125
 	Reason_FUNCTION           Reason = 140

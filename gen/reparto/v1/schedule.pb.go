@@ -681,7 +681,7 @@ type PutScheduleRequest struct {
 	// -1: unless it is new. 0: no condition.
 	IfVersion int64 `protobuf:"varint,2,opt,name=if_version,json=ifVersion,proto3" json:"if_version,omitempty"`
 	// If the schedule is paused, it stays so, with the note of its pause. A deploy sets this so as
-	// not to undo what an operator did. Needs the feature `keep-paused`.
+	// not to undo what an operator did.
 	KeepPaused    bool `protobuf:"varint,3,opt,name=keep_paused,json=keepPaused,proto3" json:"keep_paused,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -224,7 +224,7 @@ const (
 	// All. The response has up to twice the payload limit and 1 MiB: most gRPC libraries
 	// must be configured to receive that.
 	TaskView_TASK_VIEW_FULL TaskView = 1
-	// All but the payload. Older balancers refuse or ignore it.
+	// All but the payload.
 	TaskView_TASK_VIEW_BASIC TaskView = 2
 )
 
@@ -879,10 +879,10 @@ type Failure struct {
 	Stack string `protobuf:"bytes,5,opt,name=stack,proto3" json:"stack,omitempty"`
 	// The type of the handler's error in the worker's language, such as KeyError or *fs.PathError.
 	// It tells apart the failures of one reason. At most 128 bytes; the rest is cut. Empty: the
-	// error has none, or the worker or a balancer on its way is too old.
+	// error has none, or the worker reports none.
 	ErrorType string `protobuf:"bytes,6,opt,name=error_type,json=errorType,proto3" json:"error_type,omitempty"`
 	// The name of the handler's step, or other named call, whose error this is. At most 128 bytes; the rest is cut.
-	// Empty: there is none, or the worker or a balancer on its way is too old.
+	// Empty: there is none, or the worker reports none.
 	Step string `protobuf:"bytes,7,opt,name=step,proto3" json:"step,omitempty"`
 	// With reason RPC_STATUS: the google.rpc.Status that a gRPC method returned. Only in
 	// TaskResult and SubmitResponse. With more than 16 KiB, the task fails with
@@ -1277,8 +1277,7 @@ type ClientLimits struct {
 	// While tasks are in flight, each side sends an empty frame when it has sent nothing
 	// for this long, in milliseconds. 0: no such frames.
 	HeartbeatIntervalMs int64 `protobuf:"varint,7,opt,name=heartbeat_interval_ms,json=heartbeatIntervalMs,proto3" json:"heartbeat_interval_ms,omitempty"`
-	// As in GetServerInfoResponse. Empty: an older balancer. If it has `heartbeat_interval_ms`,
-	// it has `keys` and `linger`; otherwise it has neither.
+	// As in GetServerInfoResponse.
 	Features []string `protobuf:"bytes,8,rep,name=features,proto3" json:"features,omitempty"`
 	// The balancer answers each empty frame at once with a frame.
 	AnswersHeartbeats bool `protobuf:"varint,9,opt,name=answers_heartbeats,json=answersHeartbeats,proto3" json:"answers_heartbeats,omitempty"`
@@ -1673,7 +1672,7 @@ type EnqueueTask struct {
 	// balancer's (24 h).
 	Retention *durationpb.Duration `protobuf:"bytes,14,opt,name=retention,proto3" json:"retention,omitempty"`
 	// Replaces `retention` if the task ends FAILED or EXPIRED. 0 or absent: the longer of
-	// `retention` and the balancer's --failed-retention. Needs the feature `failed-retention`.
+	// `retention` and the balancer's --failed-retention.
 	FailedRetention *durationpb.Duration `protobuf:"bytes,17,opt,name=failed_retention,json=failedRetention,proto3" json:"failed_retention,omitempty"`
 	// Set this if the client has just made `task_id` and never sent it before: it saves the
 	// balancer a search for an existing task. It has an effect only for a UUIDv7 whose time
@@ -1688,20 +1687,18 @@ type EnqueueTask struct {
 	// A task to enqueue when this one gets its outcome. It is part of the content that two
 	// tasks of the same id must share.
 	OnFinish *Callback `protobuf:"bytes,40,opt,name=on_finish,json=onFinish,proto3" json:"on_finish,omitempty"`
-	// The tasks that must finish first. It is part of the content too. Needs the feature
-	// `after`. A schedule's task can't have it.
+	// The tasks that must finish first. It is part of the content too. A schedule's task can't have it.
 	After *After `protobuf:"bytes,41,opt,name=after,proto3" json:"after,omitempty"`
 	// For relays, such as that of the outbox: how long ago the task was made. `time_to_live` then
 	// counts from that time, or from a later start. A task whose deadline has passed is stored as
-	// EXPIRED, not refused. Needs the feature `age`. A schedule's task can't have it.
+	// EXPIRED, not refused. A schedule's task can't have it.
 	Age *durationpb.Duration `protobuf:"bytes,18,opt,name=age,proto3" json:"age,omitempty"`
 	// The task goes to no worker: it is SCHEDULED until AnswerTask gives it its outcome, or it expires.
-	// It is part of the content. Needs the feature `manual`.
+	// It is part of the content.
 	Manual bool `protobuf:"varint,42,opt,name=manual,proto3" json:"manual,omitempty"`
 	// Deduplicates tasks. While another task of the same owner, function and key holds this value, the new task is
 	// dropped, and answered as under ON_LIMIT_KEEP_FIRST. A task holds its value until its first outcome; RetryTask
-	// removes the value. It has the form of a key. A task with `after` and a clean-up can't have it. Needs the
-	// feature `unique`.
+	// removes the value. It has the form of a key. A task with `after` and a clean-up can't have it.
 	Unique string `protobuf:"bytes,43,opt,name=unique,proto3" json:"unique,omitempty"`
 	// The task holds `unique` only until its first attempt starts.
 	UniqueUntilStart bool `protobuf:"varint,44,opt,name=unique_until_start,json=uniqueUntilStart,proto3" json:"unique_until_start,omitempty"`
@@ -2035,7 +2032,7 @@ type Input struct {
 	Name string `protobuf:"bytes,6,opt,name=name,proto3" json:"name,omitempty"`
 	// Identifies what a child was started with: the first 8 bytes, big-endian, of the SHA-256 of its function,
 	// a zero byte and its payload. A handler can thus notice that a name now stands for other content.
-	// 0: unknown, as for a child that an older balancer has started.
+	// 0: unknown, as for a child that an earlier release has stored.
 	Digest uint64 `protobuf:"fixed64,7,opt,name=digest,proto3" json:"digest,omitempty"`
 	// When a child has ended; see ORDER in worker.proto.
 	EndUs int64 `protobuf:"varint,8,opt,name=end_us,json=endUs,proto3" json:"end_us,omitempty"`
@@ -3646,7 +3643,7 @@ type GetTaskRequest struct {
 	// at most `max_payload_bytes`, and refuses the call with RESULT_IS_BLOB if it has more.
 	Blobs bool `protobuf:"varint,3,opt,name=blobs,proto3" json:"blobs,omitempty"`
 	// Include Task.steps and Task.signals, which add up to 2 MiB each without their values. Values are left out
-	// from where they exceed `max_payload_bytes` together. An older balancer has none.
+	// from where they exceed `max_payload_bytes` together.
 	Steps bool `protobuf:"varint,4,opt,name=steps,proto3" json:"steps,omitempty"`
 	// With `steps`: only the step or the receive of this name has its value, however large the others are.
 	ValueOf       string `protobuf:"bytes,5,opt,name=value_of,json=valueOf,proto3" json:"value_of,omitempty"`
@@ -3899,10 +3896,10 @@ type ListTasksRequest struct {
 	PageToken string `protobuf:"bytes,4,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	// Further conditions. Set `state` and `function` here or above.
 	Filter *TaskFilter `protobuf:"bytes,5,opt,name=filter,proto3" json:"filter,omitempty"`
-	// Keep it for all pages. An order by time needs the feature `task-order`, and is refused
+	// Keep it for all pages. An order by time is refused
 	// with NOT_INDEXED while the store lacks its index.
 	Order TaskOrder `protobuf:"varint,6,opt,name=order,proto3,enum=reparto.v1.TaskOrder" json:"order,omitempty"`
-	// Include Task.payload_preview, where the caller may see the payload. An older balancer omits it.
+	// Include Task.payload_preview, where the caller may see the payload.
 	Previews      bool `protobuf:"varint,7,opt,name=previews,proto3" json:"previews,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -4009,22 +4006,20 @@ type TaskFilter struct {
 	// Pairs that the task has among its metadata. This is the slowest condition: combine it
 	// with others where many tasks are stored.
 	Metadata map[string]string `protobuf:"bytes,9,rep,name=metadata,proto3" json:"metadata,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// Only tasks that wait for dependencies, children or an answer. Needs the feature `after`.
+	// Only tasks that wait for dependencies, children or an answer.
 	Waiting bool `protobuf:"varint,10,opt,name=waiting,proto3" json:"waiting,omitempty"`
-	// The key of the task. Needs the feature `key-filter`: an older balancer would select the
-	// tasks of all keys, also to cancel or delete them.
+	// The key of the task.
 	Key string `protobuf:"bytes,11,opt,name=key,proto3" json:"key,omitempty"`
-	// `failure.error_type` of the task; "-" selects the failures without one. Needs the feature
-	// `error-types`.
+	// `failure.error_type` of the task; "-" selects the failures without one.
 	ErrorType string `protobuf:"bytes,12,opt,name=error_type,json=errorType,proto3" json:"error_type,omitempty"`
-	// Only the dependents of the task with this id: those that name it in `after`. Needs the feature
-	// `dependents`. It fails with NOT_INDEXED while the store is being upgraded.
+	// Only the dependents of the task with this id: those that name it in `after`. It fails with NOT_INDEXED
+	// while the store is being upgraded.
 	After string `protobuf:"bytes,13,opt,name=after,proto3" json:"after,omitempty"`
-	// Only the children of the task with this id. Needs the feature `steps`.
+	// Only the children of the task with this id.
 	ParentId string `protobuf:"bytes,14,opt,name=parent_id,json=parentId,proto3" json:"parent_id,omitempty"`
-	// Only tasks that have no parent. Needs the feature `steps`.
+	// Only tasks that have no parent.
 	NoParent bool `protobuf:"varint,15,opt,name=no_parent,json=noParent,proto3" json:"no_parent,omitempty"`
-	// Only manual tasks. Needs the feature `manual`.
+	// Only manual tasks.
 	Manual        bool `protobuf:"varint,16,opt,name=manual,proto3" json:"manual,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -4619,21 +4614,18 @@ type RetryTaskRequest struct {
 	// As in SubmitRequest.
 	TaskId string `protobuf:"bytes,1,opt,name=task_id,json=taskId,proto3" json:"task_id,omitempty"`
 	// Also retry the tasks that are cancelled because of this one, directly or through others, each as
-	// by a RetryTask of its own. The task itself may then have been retried before. Needs the feature
-	// `dependents`.
+	// by a RetryTask of its own. The task itself may then have been retried before.
 	IncludeDependents bool `protobuf:"varint,2,opt,name=include_dependents,json=includeDependents,proto3" json:"include_dependents,omitempty"`
 	// The name of a step, sleep, receive or child of the task, or Failure.step of its outcome. The task forgets that
 	// name and all that it has saved after it. So its handler repeats these steps, starts new children, and takes
-	// these signals again. It also registers its clean-ups anew. An unknown name gets STEP_NOT_FOUND. Needs the
-	// feature `retry-from`. ":end" forgets no name and no failure, and so continues a task with clean-ups.
+	// these signals again. It also registers its clean-ups anew. An unknown name gets STEP_NOT_FOUND.
+	// ":end" forgets no name and no failure, and so continues a task with clean-ups.
 	FromName string `protobuf:"bytes,3,opt,name=from_name,json=fromName,proto3" json:"from_name,omitempty"`
-	// Call all failed steps again, also those whose errors the handler has dealt with. Saved steps stay. Needs the
-	// feature `failed-steps`.
+	// Call all failed steps again, also those whose errors the handler has dealt with. Saved steps stay.
 	RepeatFailed bool `protobuf:"varint,4,opt,name=repeat_failed,json=repeatFailed,proto3" json:"repeat_failed,omitempty"`
 	// Like `repeat_failed`, for the steps with these names; at most 100.
 	RepeatSteps []string `protobuf:"bytes,5,rep,name=repeat_steps,json=repeatSteps,proto3" json:"repeat_steps,omitempty"`
-	// `from_name` is that of a receive, and the signal that it has taken is deleted, so it takes the next one. Needs the
-	// feature `drop-signal`.
+	// `from_name` is that of a receive, and the signal that it has taken is deleted, so it takes the next one.
 	DropSignal    bool `protobuf:"varint,6,opt,name=drop_signal,json=dropSignal,proto3" json:"drop_signal,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -6128,7 +6120,7 @@ type FailureReason struct {
 	LastTaskId  string                 `protobuf:"bytes,5,opt,name=last_task_id,json=lastTaskId,proto3" json:"last_task_id,omitempty"`
 	LastMessage string                 `protobuf:"bytes,6,opt,name=last_message,json=lastMessage,proto3" json:"last_message,omitempty"`
 	// `failure.error_type` of the tasks, or "-" if they have none, so that it selects this group
-	// in a TaskFilter. Empty: an older balancer, whose groups have all types.
+	// in a TaskFilter.
 	ErrorType     string `protobuf:"bytes,7,opt,name=error_type,json=errorType,proto3" json:"error_type,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -6302,7 +6294,7 @@ type ExplainTaskResponse struct {
 	// see Register.notes. They are not among `workers`.
 	WorkersWithoutInputs int32 `protobuf:"varint,47,opt,name=workers_without_inputs,json=workersWithoutInputs,proto3" json:"workers_without_inputs,omitempty"`
 	// An attempt of this task ended at least a second ago, and its handler has not returned. This is
-	// also set if the task has an outcome. Older balancers never set it.
+	// also set if the task has an outcome.
 	Stuck bool `protobuf:"varint,48,opt,name=stuck,proto3" json:"stuck,omitempty"`
 	// What keeps the task from its queue: "delay", "backoff", "sleep", "children", "dependencies",
 	// "signal", "answer", "worker" (which may come back for it), "turn" (in the order of its key), "older-task"

@@ -119,7 +119,7 @@ type TaskServiceClient interface {
 	//
 	// The time limit is as for Submit. `task_id`, `linger` and `payload_ref` are refused, since
 	// nobody could join the call, and so is a function whose limits make the balancer store its
-	// calls. An older balancer answers UNIMPLEMENTED, which the SDKs report as FEATURE_MISSING.
+	// calls.
 	// buf:lint:ignore RPC_REQUEST_STANDARD_NAME
 	// buf:lint:ignore RPC_REQUEST_RESPONSE_UNIQUE
 	StreamCall(ctx context.Context, in *SubmitRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[StreamCallResponse], error)
@@ -183,11 +183,11 @@ type TaskServiceClient interface {
 	CancelTask(ctx context.Context, in *CancelTaskRequest, opts ...grpc.CallOption) (*CancelTaskResponse, error)
 	// AnswerTask gives a manual task its outcome. The first answer wins: a repeat of it succeeds, and
 	// another one gets TASK_FINISHED. A task that is not manual gets TASK_NOT_MANUAL, and one that
-	// still waits for other tasks or for its time TASK_WAITING. Needs the feature `manual`.
+	// still waits for other tasks or for its time TASK_WAITING.
 	AnswerTask(ctx context.Context, in *AnswerTaskRequest, opts ...grpc.CallOption) (*AnswerTaskResponse, error)
 	// SendSignal puts a value into the inbox of an enqueued task, and returns once that is on disk. The task's
 	// handler takes the signals of a name in their order, each once; see SIGNALS in worker.proto. The task need
-	// not wait for it yet, or have begun. Needs the feature `signals`.
+	// not wait for it yet, or have begun.
 	//
 	// The refusals are TASK_NOT_FOUND, TASK_FINISHED, INBOX_CLOSED, INBOX_FULL, SIGNAL_ID_CONFLICT, and
 	// TASK_TAKES_NO_SIGNALS. A repeat of a stored signal succeeds, also once the task has finished.
@@ -200,12 +200,11 @@ type TaskServiceClient interface {
 	// A child whose parent has ended is refused with PARENT_FINISHED, unless the call has `from_name` or repeats failed
 	// steps. It then also retries the child's failed ancestors, and needs the right to retry each of them.
 	RetryTask(ctx context.Context, in *RetryTaskRequest, opts ...grpc.CallOption) (*RetryTaskResponse, error)
-	// RepairTask is RetryTask with the options that an older balancer must not ignore. That one lacks this call, and
-	// so changes nothing. Needs the feature `repair`.
+	// RepairTask is RetryTask with further options.
 	RepairTask(ctx context.Context, in *RepairTaskRequest, opts ...grpc.CallOption) (*RepairTaskResponse, error)
 	// RescheduleTask runs a task now, or moves it to another time, if it waits only for its time: for
 	// the end of a delay, a debounce, a backoff or a snooze. It returns once that is on disk. A QUEUED
-	// task that is to run now stays as it is. Needs the feature `reschedule`.
+	// task that is to run now stays as it is.
 	// It also moves the next try of a step (Task.step_backoff), whatever the handler's other branches wait for.
 	//
 	// It refuses a task in another state with TASK_NOT_SCHEDULED, also in a repeat of a call that has
@@ -267,7 +266,7 @@ type TaskServiceClient interface {
 	// UNAVAILABLE · DRAINING.
 	WatchTasks(ctx context.Context, in *WatchTasksRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[WatchTasksResponse], error)
 	// ReadOutput streams the data, log lines and progress that the handlers of an enqueued task
-	// have sent. It needs the feature `output`, and works at any balancer of a shared store.
+	// have sent. It works at any balancer of a shared store.
 	//
 	//  1. The first response has no items. It confirms that the stream is open.
 	//  2. Then come the items that are kept, in order. A task keeps its newest 1 MiB by default.
@@ -638,7 +637,7 @@ type TaskServiceServer interface {
 	//
 	// The time limit is as for Submit. `task_id`, `linger` and `payload_ref` are refused, since
 	// nobody could join the call, and so is a function whose limits make the balancer store its
-	// calls. An older balancer answers UNIMPLEMENTED, which the SDKs report as FEATURE_MISSING.
+	// calls.
 	// buf:lint:ignore RPC_REQUEST_STANDARD_NAME
 	// buf:lint:ignore RPC_REQUEST_RESPONSE_UNIQUE
 	StreamCall(*SubmitRequest, grpc.ServerStreamingServer[StreamCallResponse]) error
@@ -702,11 +701,11 @@ type TaskServiceServer interface {
 	CancelTask(context.Context, *CancelTaskRequest) (*CancelTaskResponse, error)
 	// AnswerTask gives a manual task its outcome. The first answer wins: a repeat of it succeeds, and
 	// another one gets TASK_FINISHED. A task that is not manual gets TASK_NOT_MANUAL, and one that
-	// still waits for other tasks or for its time TASK_WAITING. Needs the feature `manual`.
+	// still waits for other tasks or for its time TASK_WAITING.
 	AnswerTask(context.Context, *AnswerTaskRequest) (*AnswerTaskResponse, error)
 	// SendSignal puts a value into the inbox of an enqueued task, and returns once that is on disk. The task's
 	// handler takes the signals of a name in their order, each once; see SIGNALS in worker.proto. The task need
-	// not wait for it yet, or have begun. Needs the feature `signals`.
+	// not wait for it yet, or have begun.
 	//
 	// The refusals are TASK_NOT_FOUND, TASK_FINISHED, INBOX_CLOSED, INBOX_FULL, SIGNAL_ID_CONFLICT, and
 	// TASK_TAKES_NO_SIGNALS. A repeat of a stored signal succeeds, also once the task has finished.
@@ -719,12 +718,11 @@ type TaskServiceServer interface {
 	// A child whose parent has ended is refused with PARENT_FINISHED, unless the call has `from_name` or repeats failed
 	// steps. It then also retries the child's failed ancestors, and needs the right to retry each of them.
 	RetryTask(context.Context, *RetryTaskRequest) (*RetryTaskResponse, error)
-	// RepairTask is RetryTask with the options that an older balancer must not ignore. That one lacks this call, and
-	// so changes nothing. Needs the feature `repair`.
+	// RepairTask is RetryTask with further options.
 	RepairTask(context.Context, *RepairTaskRequest) (*RepairTaskResponse, error)
 	// RescheduleTask runs a task now, or moves it to another time, if it waits only for its time: for
 	// the end of a delay, a debounce, a backoff or a snooze. It returns once that is on disk. A QUEUED
-	// task that is to run now stays as it is. Needs the feature `reschedule`.
+	// task that is to run now stays as it is.
 	// It also moves the next try of a step (Task.step_backoff), whatever the handler's other branches wait for.
 	//
 	// It refuses a task in another state with TASK_NOT_SCHEDULED, also in a repeat of a call that has
@@ -786,7 +784,7 @@ type TaskServiceServer interface {
 	// UNAVAILABLE · DRAINING.
 	WatchTasks(*WatchTasksRequest, grpc.ServerStreamingServer[WatchTasksResponse]) error
 	// ReadOutput streams the data, log lines and progress that the handlers of an enqueued task
-	// have sent. It needs the feature `output`, and works at any balancer of a shared store.
+	// have sent. It works at any balancer of a shared store.
 	//
 	//  1. The first response has no items. It confirms that the stream is open.
 	//  2. Then come the items that are kept, in order. A task keeps its newest 1 MiB by default.

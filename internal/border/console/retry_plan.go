@@ -92,8 +92,8 @@ func (p *page) showPlan(d *retryFromData, resp *pb.RetryTaskResponse) {
 	if d.KeepFailures || len(plan.GetForgottenFailures()) == 0 {
 		return
 	}
-	// Ask for the plan again with keep_failures, to show what that option would change. Ignore an error: a cluster that
-	// includes a balancer of an older release refuses the option.
+	// Ask for the plan again with keep_failures, to show what that option would change. After an error, the page
+	// only lacks that hint.
 	if keeping, err := p.readPlan(d, true); err == nil {
 		d.Spared = clean(p.someNames(except(plan.GetForgottenFailures(), keeping.GetPlan().GetForgottenFailures())))
 	}

@@ -1,16 +1,18 @@
 package grpcport
 
 import (
+	"context"
 	"time"
 
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/api"
 	"reparto/internal/engine/dispatch"
+	"reparto/internal/wire/feature"
 )
 
 // write sends outcomes, many per frame, until no more can come.
 func (c *clientStream) write() error {
-	if err := c.stream.Send(&pb.SubmitStreamResponse{Limits: c.s.clientLimits()}); err != nil {
+	if err := c.stream.Send(&pb.SubmitStreamResponse{Limits: c.s.clientLimits(c.stream.Context())}); err != nil {
 		return err
 	}
 	var out []api.Answer
@@ -115,10 +117,11 @@ func (c *clientStream) fill(frame *pb.SubmitStreamResponse, answers []api.Answer
 	}
 }
 
-func (s *taskService) clientLimits() *pb.ClientLimits {
+func (s *taskService) clientLimits(ctx context.Context) *pb.ClientLimits {
 	return &pb.ClientLimits{
 		MaxPayloadBytes: int64(s.limits.MaxPayload), MaxMessageBytes: int64(s.maxMessage),
 		MaxFrameTasks: dispatch.MaxFrameTasks, MaxInFlight: int32(s.opt.MaxInFlight), ServerId: s.serverID, AnswersHeartbeats: true,
-		MaxTimeoutMs: s.limits.MaxTimeout.Milliseconds(), HeartbeatIntervalMs: s.limits.Heartbeat.Milliseconds(), Features: s.Features(),
+		MaxTimeoutMs: s.limits.MaxTimeout.Milliseconds(), HeartbeatIntervalMs: s.limits.Heartbeat.Milliseconds(),
+		Features: feature.ForClients(s.Release(ctx)),
 	}
 }

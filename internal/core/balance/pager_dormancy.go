@@ -39,11 +39,6 @@ const (
 	maxAlerts = 1000
 )
 
-// Allow reports whether each balancer on the store writes marks. Until then, no task becomes dormant.
-func (dm *Dormancy) Allow(allowed bool) {
-	dm.core.tasks.runs.mayCool = allowed && dm.core.Pager.enabled
-}
-
 // Enabled reports whether tasks can become dormant.
 func (dm *Dormancy) Enabled() bool { return dm.core.tasks.runs.mayCool }
 

@@ -3,7 +3,6 @@ package cron
 import (
 	"errors"
 	"fmt"
-	"regexp"
 	"strings"
 	"time"
 )
@@ -21,12 +20,6 @@ type dayRules struct {
 	lastWeekday set
 	nthWeekday  [5]set
 }
-
-// extendedForm matches what ISC cron does not read, apart from dayRules.
-var extendedForm = regexp.MustCompile(`\?|[A-Za-z]{4}`)
-
-// Extended reports whether the expression has L, #, ? or a full name.
-func (e Expression) Extended() bool { return e.extended }
 
 // parse adds an item of a field to the rules, if it is one.
 func (r *dayRules) parse(field int, item string) (isRule bool, err error) {

@@ -19,8 +19,8 @@ func TestNext_ExtendedForms_MatchTheirDays(t *testing.T) {
 		"0 0 1 July,September-12 *": "07-01 09-01 10-01 11-01",
 	} {
 		e, err := Parse(text)
-		if err != nil || !e.Extended() {
-			t.Errorf("%s: %v, or it is not extended", text, err)
+		if err != nil {
+			t.Errorf("%s: %v", text, err)
 			continue
 		}
 		var days []string
@@ -29,14 +29,6 @@ func TestNext_ExtendedForms_MatchTheirDays(t *testing.T) {
 		}
 		if got := strings.Join(days, " "); got != want {
 			t.Errorf("%s: %s; want %s", text, got, want)
-		}
-	}
-}
-
-func TestExtended_FormsOfISCCron_IsFalse(t *testing.T) {
-	for _, text := range []string{"@monthly", "0 0 * jul wed", "*/5 1-3 1,15 JAN-MAR fri-sun"} {
-		if e, err := Parse(text); err != nil || e.Extended() {
-			t.Errorf("%s: %v, or it is extended", text, err)
 		}
 	}
 }

@@ -30,7 +30,6 @@ type Expression struct {
 	// eitherDay means that neither day field begins with *, so one match of them suffices.
 	eitherDay bool
 	rules     dayRules
-	extended  bool
 }
 
 // set has one bit for each value.
@@ -105,7 +104,7 @@ func Parse(text string) (Expression, error) {
 	e := Expression{
 		minutes: sets[0], hours: sets[1], days: sets[2], months: sets[3], weekdays: sets[4] | sets[4]>>7, // 7 is Sunday too
 		fixed: words[0][0] != '*' && words[1][0] != '*', eitherDay: words[2][0] != '*' && words[4][0] != '*',
-		rules: rules, extended: rules != dayRules{} || extendedForm.MatchString(text),
+		rules: rules,
 	}
 	if e.Next(time.Unix(0, 0), time.UTC).IsZero() {
 		return Expression{}, fmt.Errorf("%q never matches: none of its months has such a day of month", text)

@@ -125,9 +125,6 @@ func (r *ColdRecord) CutAt(index, left int) int {
 	return left
 }
 
-// ErrNoShelves means that a store can't keep cold tasks until its tables are changed.
-var ErrNoShelves = errors.New("the store has no index for cold tasks")
-
 // ColdPages answers a ColdQuery. The tasks of each range are in the order of their places, and
 // fewer than its Limit only if no more follow or the last is Cut.
 type ColdPages struct {

@@ -153,7 +153,7 @@ func (a *adoptionRoom) unmeasured() (versions []journalVersion) {
 }
 
 // missingForAdoption returns, by name, the balancers whose tasks no other could adopt now, with the bytes
-// that the best placed one lacks. An older balancer reports no room, and adopts whatever its memory is.
+// that the best placed one lacks.
 func missingForAdoption(loads map[string]*load) map[string]int {
 	all := map[string]int{}
 	for _, lost := range loads {

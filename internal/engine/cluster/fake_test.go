@@ -36,7 +36,6 @@ type sharedStore struct {
 	others     atomic.Int64 // calls of Write and Get
 	sent       atomic.Int64 // messages
 
-	besideOlder       atomic.Bool                 // the other balancers appear not to follow merges
 	slowLoad          atomic.Bool                 // Load takes a second
 	unloadableJournal atomic.Uint32               // Load fails for it
 	staleRead         atomic.Pointer[task.Record] // the next GetMany returns it
@@ -125,13 +124,7 @@ func (s *sharedStore) Beat(ctx context.Context) ([]task.JournalInfo, error) {
 	if err := s.reach(); err != nil || s.mute.Load() {
 		return nil, cmp.Or(err, errCut)
 	}
-	journals, err := s.Store.Beat(ctx)
-	for i := range journals {
-		if !journals[i].Mine && s.besideOlder.Load() {
-			journals[i].FollowsMerges = false
-		}
-	}
-	return journals, err
+	return s.Store.Beat(ctx)
 }
 
 func (s *sharedStore) MoveHomes(ctx context.Context, functions []string) (map[string]uint32, error) {

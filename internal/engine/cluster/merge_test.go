@@ -178,24 +178,21 @@ func TestMergeJournals_SlowStore_EachStopMovesAPartInTime(t *testing.T) {
 	})
 }
 
-func TestMergeJournals_BesideAnotherBalancer_OnlyIfThatFollowsMerges(t *testing.T) {
-	for _, follows := range []bool{true, false} {
-		synctest.Test(t, func(t *testing.T) {
-			s := memory.New()
-			oldest := leaveJournal(t, s, reminder("oldest"))
-			leaveJournal(t, s, reminder("newer"))
-			b := startBalancer(t, s, Options{})
-			b.store.besideOlder.Store(!follows)
-			startBalancer(t, s.Share(), Options{})
-			time.Sleep(5 * time.Second)
+func TestMergeJournals_BesideAnotherBalancer_Merges(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := memory.New()
+		oldest := leaveJournal(t, s, reminder("oldest"))
+		leaveJournal(t, s, reminder("newer"))
+		b := startBalancer(t, s, Options{})
+		startBalancer(t, s.Share(), Options{})
+		time.Sleep(5 * time.Second)
 
-			b.stopAndMerge(t)
+		b.stopAndMerge(t)
 
-			if merged := journalOf(t, s, "newer") == oldest; merged != follows {
-				t.Errorf("the other balancer follows merges: %v; the journals were merged: %v", follows, merged)
-			}
-		})
-	}
+		if journalOf(t, s, "newer") != oldest {
+			t.Error("the journals were not merged")
+		}
+	})
 }
 
 // mergedPair returns a task as it was read before a merge has moved it, and the journal that has it now.

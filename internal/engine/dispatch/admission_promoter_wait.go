@@ -42,7 +42,7 @@ func (p *promoter) cancel(c *promoted) {
 	}
 	tasks := p.store.allTasks()
 	if r, err := tasks.CancelUnless(p.life, c.id, Spare{Acknowledged: true}); err == nil && !r.State.Terminal() {
-		_, _ = tasks.CancelTask(p.life, c.id) // the home is an older balancer, which spares running tasks
+		_, _ = tasks.CancelTask(p.life, c.id) // it has moved to another balancer meanwhile
 	}
 }
 

@@ -63,7 +63,7 @@ func (d *Dispatcher) HandOverHomes(ctx context.Context, move MoveHomes) (functio
 // idleHomes returns the functions for the next hand-over, and the number of their tasks. After a timeout these are
 // fewer, down to one home, which moves as a whole or not at all. The caller holds d.mu.
 func (d *Dispatcher) idleHomes() (functions []string, total int) {
-	if !d.phase.draining || !d.shelves.enabled || d.storeProblem() != nil { // the move needs the tables of cold tasks
+	if !d.phase.draining || d.opt.Cold == nil || d.storeProblem() != nil { // the move needs the tables of cold tasks
 		return nil, 0
 	}
 	homes, room := d.Homes(), d.committer.handOver.Get()

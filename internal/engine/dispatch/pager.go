@@ -11,8 +11,7 @@ import (
 // ColdStore is the index of a Store that keeps cold tasks; see task.Cold. Both methods cover all
 // node journals that the balancer holds.
 type ColdStore interface {
-	// Shelves counts the cold tasks. Call it before the first page of a node journal is loaded. It returns
-	// task.ErrNoShelves while the store has no such index.
+	// Shelves counts the cold tasks. Call it before the first page of a node journal is loaded.
 	Shelves(ctx context.Context) ([]task.ShelfCount, error)
 	// ReadCold returns cold tasks with the same fields as Load.
 	ReadCold(ctx context.Context, q *task.ColdQuery) (*task.ColdPages, error)

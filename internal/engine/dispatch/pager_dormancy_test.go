@@ -177,25 +177,21 @@ func TestDormancy_AllAreHeldForABulkCancel_NoneStarts(t *testing.T) {
 	})
 }
 
-func TestDormancy_EnoughMemoryOrAnOlderBalancer_RelativesWatchWithoutMarks(t *testing.T) {
-	besideOlder := tight
-	besideOlder.AllMarkEnds = func() bool { return false }
-	for _, o := range []Options{{}, besideOlder} {
-		withRun(t, o, func(t *testing.T, w *stepper) {
-			w.store.Refuse(func(c *task.Change) string {
-				if len(c.EndMarks) > 0 || c.Record != nil && c.Record.Dormant() {
-					t.Errorf("%s is dormant, or has the marks %q", c.Key(), c.EndMarks)
-				}
-				return ""
-			})
-			f := startApproval(w)
-			f.wantWarm(3)
-			f.cancel(f.ask)
-			f.take()
-			answer(f.ses, f.Assignment, "")
-			f.wantWarm(0)
+func TestDormancy_EnoughMemory_RelativesWatchWithoutMarks(t *testing.T) {
+	withRun(t, Options{}, func(t *testing.T, w *stepper) {
+		w.store.Refuse(func(c *task.Change) string {
+			if len(c.EndMarks) > 0 || c.Record != nil && c.Record.Dormant() {
+				t.Errorf("%s is dormant, or has the marks %q", c.Key(), c.EndMarks)
+			}
+			return ""
 		})
-	}
+		f := startApproval(w)
+		f.wantWarm(3)
+		f.cancel(f.ask)
+		f.take()
+		answer(f.ses, f.Assignment, "")
+		f.wantWarm(0)
+	})
 }
 
 func TestAttempts_NamesFillTheMemory_FurtherOnesWait(t *testing.T) {

@@ -357,11 +357,11 @@ func TestBacklog_StoreHasOnlyWarmTasks_StartMakesThemCold(t *testing.T) {
 }
 
 func TestCold_BoundedByDisk_LimitAppliesOnlyIfTasksMustFitIntoMemory(t *testing.T) {
-	for _, kind := range []string{"alone", "beside an older balancer", "no index"} {
+	for _, kind := range []string{"alone", "no index"} {
 		synctest.Test(t, func(t *testing.T) {
 			s := newBacklogStore(memory.New())
 			o := Options{Store: s, Cold: s, Balance: balance.Options{MaxDurableTasks: testWarm, MaxWarmTasks: testWarm, BoundedByDisk: true}}
-			if o.BesideOlder = func() bool { return kind == "beside an older balancer" }; kind == "no index" {
+			if kind == "no index" {
 				o.Cold = nil
 			}
 			d := open(t, o)

@@ -139,13 +139,3 @@ func TestJournal_Bytes_CountForTheOwnerAlsoAfterARestart(t *testing.T) {
 		}
 	})
 }
-
-func TestJournal_OlderBalancerSharesTheStore_NoneIsStored(t *testing.T) {
-	withRun(t, Options{TakesSaves: func() bool { return false }}, func(t *testing.T, w *stepper) {
-		w.wantRefused(recordSave("one"), reason.FeatureMissing)
-		w.endWith(task.Failure{Reason: "X"}, task.JournalChange{Record: []byte("two")})
-		if r := w.wantState("p", task.Failed, "X"); r.Durable.Run != nil {
-			t.Errorf("the task has fields that the older balancer can't read: %+v", r.Run())
-		}
-	})
-}

@@ -5,9 +5,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"reparto/gen/reason"
 	"reparto/internal/core/task"
 	"reparto/internal/engine/account"
-	"reparto/internal/wire/feature"
 )
 
 // A worker does not repeat an answered save. If a crash loses its number, the next save looks like one after lost
@@ -33,10 +33,9 @@ func TestSaves_NothingToSave_AnswerWaitsUntilTheNumberIsStored(t *testing.T) {
 		"child with a step's name":     {save: childSave("child", "s0"), refused: true},
 		"payload that is too large":    {save: Save{BeginAgain: &task.BeginAgain{Payload: tooLarge}}, refused: true},
 		"no memory":                    {save: stepSave(task.PlainStep, "new", ""), refused: true, full: true},
-		"refused by a peer":            {save: Save{Refusal: errNoSaves}, refused: true},
-		"missing feature":              {save: Save{Wait: &task.Suspend{Signals: stop}, ListsSignals: true}, refused: true},
+		"refused by a peer":            {save: Save{Refusal: task.StepErrorf(reason.InvalidStep, "unreadable")}, refused: true},
 	}
-	options := Options{MaxPayload: maxPayload, RunFeatures: func() feature.Set { return RunFeatures &^ feature.ReceiveAny }}
+	options := Options{MaxPayload: maxPayload}
 	options.Balance.MaxMemory = 1 << 20
 	for name, c := range cases {
 		t.Run(name, func(t *testing.T) {

@@ -246,11 +246,6 @@ func TestSaves_Misuse_IsRefusedByName(t *testing.T) {
 		w.suspend(allOf("unknown"))
 		w.wantState("p", task.Failed, string(reason.InvalidStep))
 	})
-	withRun(t, Options{TakesSaves: func() bool { return false }}, func(t *testing.T, w *stepper) {
-		w.wantRefused(manySteps(1), reason.FeatureMissing)
-		w.suspend(task.Suspend{SleepName: "nap"})
-		w.want("p:")
-	})
 }
 
 func TestSaves_LaterAttemptHasSaved_EarlierOneCountsNoMore(t *testing.T) {

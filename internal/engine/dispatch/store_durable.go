@@ -126,7 +126,7 @@ type Explanation struct {
 }
 
 // Waits returns what keeps the task from its queue. If the holder of the task has not said so, because it has
-// not answered or is older, that follows from the other fields as far as these show it.
+// not answered, that follows from the other fields as far as these show it.
 func (x *Explanation) Waits() task.Waits {
 	switch {
 	case x.WaitsFor != 0:

@@ -64,8 +64,7 @@ func (r *Router) retryElsewhere(ctx, limited context.Context, q request) (*task.
 	return r.change(ctx, limited, journal, t, q)
 }
 
-// CancelUnless is like the dispatcher's, but also for a task of another balancer. An older one spares
-// running tasks and no others.
+// CancelUnless is like the dispatcher's, but also for a task of another balancer.
 func (r *Router) CancelUnless(ctx context.Context, id string, spare dispatch.Spare) (*task.Record, error) {
 	t, err := r.Dispatcher.CancelUnless(ctx, id, spare)
 	if err != nil || t.State.Terminal() || spare.Running && t.State == task.Running {

@@ -22,7 +22,6 @@ type bidTimes struct {
 
 // bidding is what an owner has told a peer about its waiting tasks.
 type bidding struct {
-	accepted bool // the peer takes bids
 	sent     []*linkpb.Bid
 	stale    bool      // the peer may have used up a part of them
 	released time.Time // when it last gave reserved slots back
@@ -65,7 +64,7 @@ func (l *Link) bidAll() {
 // bid sends the bids, and releases the reserved slots that no task has taken. It sends nothing if
 // only the ages have changed: the peer knows how time passes.
 func (p *peer) bid() {
-	if !p.open || !p.bidding.accepted || p.self() {
+	if !p.open || p.self() {
 		return
 	}
 	m := p.collectBids()

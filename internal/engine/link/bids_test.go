@@ -177,33 +177,6 @@ func TestBids_MessagesAreLost_UrgentTasksStillGoFirst(t *testing.T) {
 	}
 }
 
-func TestBids_OlderPeer_GetsNone(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		n := newNetwork()
-		a, old := start(t, n, "a", dispatch.Options{}, Options{}), n.join("queue-old")
-		bids := make(chan struct{}, 100)
-		n.watch(func(_, _ string, m *linkpb.Message) {
-			if m.GetAssign().GetBids() != nil {
-				bids <- struct{}{}
-			}
-		})
-		say := func(m *linkpb.Message) {
-			(&Link{transport: old}).send("queue-a", m)
-			meet()
-		}
-		offers := []*linkpb.Offer{{Id: 1, Functions: []string{"f"}}}
-		a.submit(t, newClient(), 1, newTask("f"))
-		say(&linkpb.Message{Report: &linkpb.Report{Offers: offers}})
-		say(&linkpb.Message{Running: &linkpb.Running{Conversation: 1, Offers: offers}})
-		if len(bids) > 0 {
-			t.Error("a peer that takes no bids got some")
-		}
-		if say(&linkpb.Message{Report: &linkpb.Report{Offers: offers, TakesBids: true}}); len(bids) == 0 {
-			t.Error("a peer that takes bids got none")
-		}
-	})
-}
-
 // releases counts the messages that give reserved slots back, from now on.
 func (c *contest) releases() *atomic.Int32 {
 	var n atomic.Int32

@@ -30,7 +30,7 @@ type Options struct {
 	Blobs string
 	// Descriptors are exchanged with the other balancers. Default: none are.
 	Descriptors Descriptors
-	// Saves converts the saves that cross the link. Default: peers refuse them, as for an older balancer.
+	// Saves converts the saves that cross the link. A Link without it must get no task that saves.
 	Saves SaveCodec
 	// SharedFate says that the workers run in this balancer's process, so owners blame their tasks for its death.
 	SharedFate bool

@@ -82,24 +82,3 @@ func TestOutput_OwnerIsKilled_ReachesTheAdopter(t *testing.T) {
 		finishWithOutput(t, w, b, peer, 15)
 	})
 }
-
-func TestOutput_OlderOwner_GetsNone(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		n := newNetwork()
-		a := start(t, n, "a", dispatch.Options{Store: memory.New(), TakesOutput: func() bool { return false }}, Options{})
-		w := start(t, n, "b", dispatch.Options{}, Options{}).work(t, "w", 1, nil, "f")
-		n.watch(func(_, _ string, m *linkpb.Message) {
-			if len(m.GetResults().GetOutput()) > 0 {
-				t.Error("the peer sends output")
-			}
-		})
-		meet()
-		a.enqueue(t, "t")
-		if w.task(t, 0).TakesOutput {
-			t.Error("the worker is asked for output")
-		}
-		w.emit(w.task(t, 0), 1, 5)
-		w.answer(w.task(t, 0), "done")
-		wantSucceeded(t, a, "t")
-	})
-}

@@ -105,23 +105,3 @@ func TestLink_ReportOfAChangeIsLost_IsRepeatedWithinASecondOrTwo(t *testing.T) {
 		}
 	})
 }
-
-func TestLink_OlderPeer_GetsAReportEverySecond(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		n := newNetwork()
-		all := startIdle(t, n, 8)
-		older := New(nil, n.join("older"), Options{})
-		var reports atomic.Int64
-		n.decide(func(from, to string, m *linkpb.Message) fate {
-			reports.Add(int64(btoi(from == all[0].end.address && to == "older" && m.Report != nil)))
-			return fate{}
-		})
-		for range 20 {
-			older.send("", &linkpb.Message{Report: &linkpb.Report{Name: "older"}})
-			time.Sleep(reportInterval)
-		}
-		if reports.Load() < 19 {
-			t.Errorf("%d reports in 20 s", reports.Load())
-		}
-	})
-}

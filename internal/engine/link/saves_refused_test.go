@@ -5,7 +5,6 @@ import (
 	"testing/synctest"
 
 	linkpb "reparto/gen/reparto/link/v1"
-	"reparto/internal/core/task"
 	"reparto/internal/engine/account"
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/store/memory"
@@ -41,12 +40,6 @@ func TestSaves_RefusedOnTheWay_OwnerStoresOnlyTheNumberFirst(t *testing.T) {
 	for name, save := range map[string]func(*testing.T, *refusalRig){
 		"no memory":  func(_ *testing.T, r *refusalRig) { r.saveWithoutMemory() },
 		"unreadable": func(_ *testing.T, r *refusalRig) { r.send(dispatch.Save{}, "unreadable") },
-		"older owner": func(_ *testing.T, r *refusalRig) {
-			r.peer.mu.Lock()
-			r.peer.owners["queue-a"].features = 0
-			r.peer.mu.Unlock()
-			r.send(dispatch.Save{Receive: &task.Receive{}}, "value")
-		},
 		"repeated when there is memory": func(t *testing.T, r *refusalRig) {
 			r.network.disturb(func(_, _ string, m *linkpb.Message) fate {
 				return fate{lose: len(m.GetAssign().GetSaved()) > 0}

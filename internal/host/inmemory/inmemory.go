@@ -44,15 +44,17 @@ func (p *Port) Dial(ctx context.Context, _ string) (net.Conn, error) {
 	return connection{conn}, nil
 }
 
-// address is what lists of workers and balancers show for a Port.
-type address struct{}
+// Address is what lists of workers and balancers show for a Port.
+type Address struct{}
 
-func (address) Network() string { return "memory" }
-func (address) String() string  { return "in-process" }
+// Network implements net.Addr.
+func (Address) Network() string { return "memory" }
+
+func (Address) String() string { return "in-process" }
 
 type listener struct{ net.Listener }
 
-func (listener) Addr() net.Addr { return address{} }
+func (listener) Addr() net.Addr { return Address{} }
 
 func (l listener) Accept() (net.Conn, error) {
 	conn, err := l.Listener.Accept()
@@ -64,5 +66,5 @@ func (l listener) Accept() (net.Conn, error) {
 
 type connection struct{ net.Conn }
 
-func (connection) LocalAddr() net.Addr  { return address{} }
-func (connection) RemoteAddr() net.Addr { return address{} }
+func (connection) LocalAddr() net.Addr  { return Address{} }
+func (connection) RemoteAddr() net.Addr { return Address{} }

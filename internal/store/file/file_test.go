@@ -116,14 +116,14 @@ func TestStore_Closed_ReturnsErrors(t *testing.T) {
 func TestOpen_NewerFormat_IsRefused(t *testing.T) {
 	fs := vfs.NewMem()
 	s := open(t, "data", fs)
-	if err := s.current.Load().db.Set([]byte(versionKey), []byte{dormantFormat + 1}, pebble.NoSync); err != nil {
+	if err := s.current.Load().db.Set([]byte(versionKey), []byte{format + 1}, pebble.NoSync); err != nil {
 		t.Fatal(err)
 	}
 	if err := errors.Join(s.current.Load().db.Flush(), s.Close()); err != nil {
 		t.Fatal(err)
 	}
 	_, err := Open(t.Context(), "data", Options{FS: fs})
-	if err == nil || !strings.Contains(err.Error(), fmt.Sprintf("reparto-data is of format %d, this balancer knows up to %d: use a newer balancer", dormantFormat+1, dormantFormat)) {
+	if err == nil || !strings.Contains(err.Error(), fmt.Sprintf("reparto-data is of format %d, this balancer knows up to %d: use a newer balancer", format+1, format)) {
 		t.Errorf("got %v", err)
 	}
 }

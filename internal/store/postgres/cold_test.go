@@ -54,14 +54,3 @@ func TestCountTasks_WarmAndCold_CountsBothAndDeletesEmptyShelves(t *testing.T) {
 		t.Errorf("%d tasks and %d shelves; %v", tasks, shelves, err)
 	}
 }
-
-func TestShelves_IndexesAreIncomplete_SaysSo(t *testing.T) {
-	t.Parallel()
-	url := database(t)
-	s := open(t, url, "a")
-	execute(t, url, "UPDATE reparto.meta SET indexed = false")
-	s.indexed.Store(false)
-	if _, err := s.Shelves(t.Context()); !errors.Is(err, task.ErrNoShelves) {
-		t.Errorf("the error is %v", err)
-	}
-}

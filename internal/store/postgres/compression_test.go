@@ -15,8 +15,7 @@ func TestWrite_LargeText_IsCompressedIfTheServerHasTheMethod(t *testing.T) {
 	testkit.Long(t)
 	t.Parallel()
 	upgraded := func(method string) string {
-		url, old := ofVersion(t, 7)
-		closeStore(t, old)
+		url := ofVersion(t, 7)
 		execute(t, url, "TRUNCATE reparto.outcome")
 		execute(t, url, strings.ReplaceAll(steps[7].sql, "lz4", method)+"UPDATE reparto.meta SET version = 8")
 		return url

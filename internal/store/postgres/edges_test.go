@@ -8,30 +8,16 @@ import (
 	"reparto/internal/core/task"
 	"reparto/internal/store/storetest"
 	"reparto/internal/test/testkit"
-	"reparto/internal/test/testkit/servers"
 )
 
 func TestDependents_TablesOfVersionThree_AreIndexedAndKeepWhatIsNeeded(t *testing.T) {
 	testkit.Long(t)
 	t.Parallel()
-	url := servers.SharedPostgres(t).Database(t)
-	if _, _, err := migrate(t.Context(), session(t, url), DefaultCluster, steps[:3], restoreOlder); err != nil {
-		t.Fatal(err)
-	}
-	s, err := Open(t.Context(), url, Options{Node: "old"})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { closeStore(t, s) })
 	needed, unneeded := storetest.Small("a", task.Succeeded), storetest.Small("b", task.Succeeded)
 	needed.ForgetAt, unneeded.ForgetAt = time.Now(), time.Now()
-	storetest.Write(t, s, storetest.New(needed), storetest.New(unneeded), storetest.Dependent("x", task.Scheduled, "a"), storetest.Dependent("y", task.Cancelled, "c"))
-	if _, err := s.Dependents(t.Context(), task.EdgeQuery{Dependencies: []string{"a"}, Limit: 1}); !errors.Is(err, task.ErrNoEdges) {
-		t.Errorf("without the index: %v", err)
-	}
-	if _, err := Migrate(t.Context(), url, MigrateOptions{}); err != nil {
-		t.Fatal(err)
-	}
+	url := ofVersion(t, 3, storetest.New(needed), storetest.New(unneeded), storetest.Dependent("x", task.Scheduled, "a"), storetest.Dependent("y", task.Cancelled, "c"))
+	execute(t, url, "DELETE FROM reparto.outcome WHERE id = 'failed'")
+	s := open(t, url, "old")
 	storetest.WantEdges(t, s, []string{"a", "c"}, "a x", "c y")
 
 	storetest.Write(t, s, task.Change{Forget: "y"})

@@ -90,14 +90,12 @@ func restoreMeta(ctx context.Context, conn *pgx.Conn, cluster string) error {
 	const insert = `WITH valid AS (SELECT array_agg('reparto.' || relname) AS names
 	FROM pg_index JOIN pg_class c ON c.oid = indexrelid
 	WHERE relnamespace = 'reparto'::regnamespace AND indisvalid AND NOT EXISTS (` + missingParts + `)),
-has AS (SELECT (names @> $4::text[]) IS TRUE AS needed,
-	names @> $5::text[] AS by_state, names @> $6::text[] AS by_phase, names @> $7::text[] AS for_older FROM valid)
+has AS (SELECT (names @> $4::text[]) IS TRUE AS needed, names @> $5::text[] AS by_phase FROM valid)
 INSERT INTO reparto.meta SELECT m.* FROM has, jsonb_populate_record(NULL::reparto.meta, jsonb_build_object(
 	'one', true, 'version', $1::int, 'reads_from', $2::int, 'cluster', $3::text,
-	'indexed', needed, 'plain_indexed', needed AND by_state, 'phased', needed AND by_phase,
-	'grouped', needed AND for_older, 'manual_indexed', needed AND for_older)) m
+	'indexed', needed, 'phased', needed AND by_phase,
+	'plain_indexed', false, 'grouped', false, 'manual_indexed', false)) m
 ON CONFLICT DO NOTHING`
-	_, err = conn.Exec(ctx, insert, has, readsFrom, cluster,
-		indexNames(neededIndexes), indexNames(stateIndexes), indexNames(phaseIndexes), indexNames(indexesForOlder))
+	_, err = conn.Exec(ctx, insert, has, readsFrom, cluster, indexNames(neededIndexes), indexNames(phaseIndexes))
 	return err
 }

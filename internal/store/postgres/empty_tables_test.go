@@ -26,7 +26,7 @@ func TestSteps_Shapes_IdentifyTheirVersions(t *testing.T) {
 	}
 	defer conn.Close(t.Context())
 	for want := 3; want <= len(steps); want++ {
-		if _, _, err := migrate(t.Context(), conn, DefaultCluster, steps[:want], restoreOlder); err != nil {
+		if _, _, err := takeSteps(t.Context(), conn, DefaultCluster, steps[:want], ""); err != nil {
 			t.Fatal(err)
 		}
 		if got, err := versionOfEmpty(t.Context(), conn); got != want {

@@ -129,7 +129,7 @@ func broken(err error) bool {
 	if errors.As(err, &pg) {
 		return pg.Code == readOnly || pg.Code == "57P01" || pg.Code == "57P02" || strings.HasPrefix(pg.Code, "08") // a failover, an administrator or a crash
 	}
-	return err != nil && !errors.Is(err, task.ErrFenced) && !errors.Is(err, record.ErrDamaged) && !errors.Is(err, record.ErrNewer) && !errors.Is(err, task.ErrUnindexed)
+	return err != nil && !errors.Is(err, task.ErrFenced) && !errors.Is(err, record.ErrDamaged) && !errors.Is(err, record.ErrNewer)
 }
 
 // interrupted reports whether a time limit or its caller has ended a call, which casts no doubt on its connection.

@@ -1,9 +1,10 @@
 package postgres
 
 import (
-	"errors"
 	"regexp"
+	"slices"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -16,54 +17,61 @@ import (
 
 func writeNew(t testing.TB, s *Store, records []*task.Record) {
 	t.Helper()
-	changes := make([]task.Change, len(records))
-	for i, r := range records {
-		changes[i] = storetest.New(r)
-	}
-	storetest.Write(t, s, changes...)
+	storetest.Write(t, s, asNew(records)...)
 }
 
-// The old store uses the statements of the release 2fe0fd13, before and after the migration.
-func TestMigrate_LargeTablesAndAnOlderBalancer_AllTasksAreListedInOrder(t *testing.T) {
+func TestOpen_LargeTablesOfVersionOne_AllTasksAreListedInOrder(t *testing.T) {
 	testkit.Long(t)
 	t.Parallel()
-	url, old := versionOne(t)
 	all := append(storetest.Mixed(800), storetest.Full("failed", task.Failed))
-	writeNew(t, old, all[:700])
-	s, err := Open(t.Context(), url, Options{Node: "new"})
-	if err != nil {
-		t.Fatal(err)
+	url := ofVersion(t, 1, asNew(all[:700])...)
+	conn := session(t, url)
+	_, _, err := migrate(t.Context(), conn, DefaultCluster) // and then it is interrupted
+	check(t, err)
+	if ask(t, conn, "SELECT indexed FROM reparto.meta") == "true" {
+		t.Error("the step has indexed large tables, while all writes waited")
 	}
-	defer closeStore(t, s)
-	if _, _, err := s.List(t.Context(), task.Query{Order: task.ByEnqueued}); !errors.Is(err, task.ErrUnindexed) {
-		t.Errorf("an order by time without its index: %v", err)
-	}
-	if page, _, err := s.List(t.Context(), task.Query{Key: "k", EnqueuedFrom: storetest.Epoch, Limit: 5}); err != nil || len(page) != 5 {
-		t.Errorf("filters without an index: %d tasks, %v", len(page), err)
+	const refusal = `the indexes of the tables are not complete: run "reparto store migrate"`
+	if _, err := Open(t.Context(), url, Options{}); err == nil || !strings.Contains(err.Error(), refusal) {
+		t.Fatalf("without Options.Migrate: %v", err)
 	}
 
-	conn := session(t, url)
-	if _, _, err := migrate(t.Context(), conn, DefaultCluster, steps, restoreOlder); err != nil { // and then it is interrupted
-		t.Fatal(err)
-	}
-	if _, _, err := s.List(t.Context(), task.Query{Order: task.ByFinished}); !errors.Is(err, task.ErrUnindexed) {
-		t.Errorf("the step has indexed large tables, while all writes waited: %v", err)
-	}
-	open(t, url, "migrates")
-	testkit.Eventually(t, "the indexes are built", func() bool { return ask(t, conn, "SELECT indexed FROM reparto.meta") == "true" })
+	s := open(t, url, "migrates")
+
 	if invalid := ask(t, conn, "SELECT string_agg(indexrelid::regclass::text, ' ') FROM pg_index WHERE NOT indisvalid"); invalid != "" {
 		t.Errorf("invalid indexes: %s", invalid)
 	}
+	writeNew(t, s, all[700:800])
+	storetest.WantOrders(t, s, all, 300)
+}
 
-	writeNew(t, old, all[700:800])
-	replaced := storetest.Full("replaced", task.Failed)
-	writeNew(t, s, []*task.Record{replaced})
-	replaced.Finished = storetest.Epoch
-	storetest.Write(t, old, storetest.Later(replaced, task.Failed))
-	if old.upgraded.Load() {
-		t.Fatal("the old store has used the new columns")
+func TestOpen_EachEarlierVersion_GetsTheIndexesOfNewTables(t *testing.T) {
+	testkit.Long(t)
+	t.Parallel()
+	const indexes = `SELECT string_agg(indexname, ' ' ORDER BY indexname) FROM pg_indexes
+WHERE schemaname = 'reparto' AND tablename IN ('task', 'mail')`
+	want := ask(t, session(t, database(t)), indexes)
+	for _, name := range replacedIndexes {
+		if slices.Contains(strings.Fields(want), strings.TrimPrefix(name, "reparto.")) {
+			t.Errorf("new tables have the index %s", name)
+		}
 	}
-	storetest.WantOrders(t, s, append(all, replaced), 300)
+	manual := storetest.Manual("z", task.Scheduled)
+	manual.Key = "rare"
+	for version := 1; version < len(steps); version++ {
+		url := ofVersion(t, version, storetest.New(manual))
+		s := open(t, url, "new")
+		if got := ask(t, session(t, url), indexes); got != want {
+			t.Errorf("version %d gets the indexes %s, want %s", version, got, want)
+		}
+		for _, q := range []task.Query{{Key: "rare"}, {Manual: true}, {State: task.Scheduled}} {
+			q.Order, q.Limit = task.ByEnqueued, 10
+			if page, _, err := s.List(t.Context(), q); err != nil || len(page) != 1 {
+				t.Errorf("version %d, %+v: %d tasks, want 1; error %v", version, q, len(page), err)
+			}
+		}
+		closeStore(t, s)
+	}
 }
 
 func TestList_LongHistory_ReadsOnlyTheRowsOfItsPage(t *testing.T) {

@@ -2,7 +2,6 @@ package postgres
 
 import (
 	"context"
-	"errors"
 	"fmt"
 
 	"github.com/jackc/pgx/v5"
@@ -17,10 +16,6 @@ import (
 
 // lockListener is the class of the shared advisory lock that marks the sessions in which balancers listen.
 const lockListener = 1919250580
-
-const noColumn = "42703"
-
-var errNoLinkKey = errors.New(`the tables are too old to have the link's key: run "reparto store migrate"`)
 
 // ConnectLink returns a new session for the link between balancers, and the key for its messages. The caller must
 // close the session, and keep reading from it.
@@ -49,9 +44,6 @@ func (s *Store) prepareLink(ctx context.Context, conn *pgx.Conn) (key []byte, er
 		return nil, err
 	}
 	err = conn.QueryRow(ctx, "SELECT link_key FROM reparto.meta").Scan(&key)
-	if isCode(err, noColumn) {
-		return nil, errNoLinkKey
-	}
 	if err == nil && len(key) == 0 { // logical replication has copied the row from older tables
 		const create = `UPDATE reparto.meta SET link_key = coalesce(nullif(link_key, ''),
 	sha256(uuid_send(gen_random_uuid()) || uuid_send(gen_random_uuid()))) RETURNING link_key`

@@ -2,7 +2,6 @@ package postgres
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
 	"testing"
 	"time"
@@ -25,10 +24,6 @@ func TestConnectLink_Key_IsOnePerDatabase(t *testing.T) {
 	second := keyOf(a)
 	if len(first) != 32 || bytes.Equal(first, second) || !bytes.Equal(second, keyOf(b)) {
 		t.Errorf("the keys are %x, and then %x and %x", first, second, keyOf(b))
-	}
-	execute(t, url, "ALTER TABLE reparto.meta DROP link_key")
-	if _, _, err := a.ConnectLink(t.Context()); !errors.Is(err, errNoLinkKey) {
-		t.Errorf("older tables: %v", err)
 	}
 }
 

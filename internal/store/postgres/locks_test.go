@@ -8,7 +8,6 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"reparto/internal/core/task"
 	"reparto/internal/store/storetest"
 	"reparto/internal/test/testkit"
 	"reparto/internal/test/testkit/servers"
@@ -44,8 +43,7 @@ func TestMigrate_LongTransactions_AreNamedAndAwaited(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			url, old := ofVersion(t, 6)
-			writeNew(t, old, storetest.Mixed(800))
+			url := ofVersion(t, 6, asNew(storetest.Mixed(800))...)
 			dump := session(t, url+"&application_name=pg_dump")
 			run(t, dump, holds)
 			// The second limit needs PostgreSQL 17. The wait for the snapshot lasts longer than these.
@@ -55,7 +53,7 @@ FOR limit_name IN SELECT name FROM pg_settings WHERE name IN ('statement_timeout
 END LOOP; END $$`)
 			waits, done := migrateAside(t, url)
 			awaitReport(t, waits, dump)
-			storetest.Write(t, old, storetest.New(storetest.Full("meanwhile", task.Queued)))
+			writeBeside(t, url)
 			run(t, dump, "COMMIT")
 			check(t, testkit.Receive(t, "the end of the migration", done))
 		})
@@ -69,7 +67,7 @@ func TestAlter_AutovacuumRuns_GetsPastIt(t *testing.T) {
 	server := servers.NewPostgres(t)
 	url := server.Database(t)
 	conn := session(t, url)
-	_, _, err := migrate(t.Context(), conn, DefaultCluster, steps[:6], restoreOlder)
+	_, _, err := takeSteps(t.Context(), conn, DefaultCluster, steps[:6], "")
 	check(t, err)
 	const slowVacuum = `ALTER TABLE reparto.outcome_rest
 SET (autovacuum_vacuum_cost_delay = 100, autovacuum_vacuum_cost_limit = 1, autovacuum_vacuum_insert_threshold = 1)`
@@ -92,35 +90,13 @@ func TestMigrate_StepFour_AdmitsNoTaskBeforeItsTrigger(t *testing.T) {
 	t.Parallel()
 	url := servers.SharedPostgres(t).Database(t)
 	conn := session(t, url)
-	_, _, err := migrate(t.Context(), conn, DefaultCluster, steps[:3], restoreOlder)
+	_, _, err := takeSteps(t.Context(), conn, DefaultCluster, steps[:3], "")
 	check(t, err)
 	run(t, conn, `CREATE FUNCTION public.want_lock() RETURNS event_trigger LANGUAGE plpgsql AS $$ BEGIN
 	ASSERT EXISTS (SELECT FROM pg_locks WHERE pid = pg_backend_pid() AND relation = 'reparto.note'::regclass
 		AND mode = 'ShareRowExclusiveLock'), 'a task with dependencies can be stored now';
 END $$;
 CREATE EVENT TRIGGER want_lock ON ddl_command_start WHEN TAG IN ('ALTER TABLE') EXECUTE FUNCTION public.want_lock()`)
-	_, _, err = migrate(t.Context(), conn, DefaultCluster, steps[:4], restoreOlder)
+	_, _, err = takeSteps(t.Context(), conn, DefaultCluster, steps[:4], "")
 	check(t, err)
-}
-
-func TestLowerReaders_SearchTakesLong_WritesGoOn(t *testing.T) {
-	t.Parallel()
-	url := database(t)
-	s, conn, slow := open(t, url, "a"), session(t, url), session(t, url)
-	run(t, conn, "UPDATE reparto.meta SET reads_from = 4")
-	run(t, slow, "BEGIN; LOCK reparto.outcome_rest")
-	surveying, done := session(t, url), make(chan error, 1)
-	testkit.Background(t, func(ctx context.Context) error {
-		_, err := (&upgrade{server: s.server}).lowerReaders(ctx, surveying, 4, 1)
-		done <- err
-		return nil
-	})
-	waiting := fmt.Sprint("SELECT count(*) FROM pg_locks WHERE NOT granted AND pid = ", surveying.PgConn().PID())
-	testkit.Eventually(t, "the search has begun", func() bool { return ask(t, conn, waiting) == "1" })
-	run(t, conn, "SET lock_timeout = 1; UPDATE reparto.meta SET reads_from = 3 WHERE reads_from < 3")
-	run(t, slow, "COMMIT")
-	check(t, testkit.Receive(t, "the end of the search", done))
-	if noted := ask(t, conn, "SELECT reads_from FROM reparto.meta"); noted != "3" {
-		t.Errorf("the tables need the generation %s, want that of the write", noted)
-	}
 }

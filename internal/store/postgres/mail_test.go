@@ -215,8 +215,6 @@ func TestSend_Message_WakesOnlyItsReceiver(t *testing.T) {
 		}
 	}
 	wantWoken(0, 1, 0)
-	execute(t, url, fmt.Sprint("UPDATE reparto.journal SET holder = 7 WHERE id = ", b.own)) // an older balancer
-	wantWoken(1, 1, 0)
 }
 
 func TestReceive_JournalIsAdoptedMeanwhile_ListensToItToo(t *testing.T) {

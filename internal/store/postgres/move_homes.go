@@ -2,7 +2,6 @@ package postgres
 
 import (
 	"context"
-	"fmt"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
@@ -11,7 +10,7 @@ import (
 )
 
 // moveHomes takes the journals of this Store ($1), the functions ($2), and what describes the balancer. The
-// new journal is not counted, so its adopter counts its cold tasks. Kind 4 is task.Home, and %s stateIndex.first.
+// new journal is not counted, so its adopter counts its cold tasks. Kind 4 is task.Home.
 const moveHomes = `WITH homes AS (
 	SELECT name FROM reparto.setting WHERE kind = 4 AND name = ANY($2::bytea[])
 	AND body = ANY(ARRAY(SELECT unnest($1::int[])::text::bytea)) FOR UPDATE),
@@ -21,7 +20,7 @@ next AS (
 swapped AS (
 	UPDATE reparto.setting SET body = (SELECT id FROM next)::text::bytea WHERE kind = 4 AND name = ANY(ARRAY(SELECT name FROM homes))),
 found AS (
-	SELECT id, journal, shelf, bytes, seq FROM reparto.task WHERE %s = ANY('{1,2,3}')
+	SELECT id, journal, shelf, bytes, seq FROM reparto.task WHERE ` + phase + ` = ANY('{1,2,3}')
 	AND function COLLATE "C" = ANY(ARRAY(SELECT convert_from(name, 'UTF8') COLLATE "C" FROM homes)) AND journal - 0 = ANY($1::int[])),
 moved AS (UPDATE reparto.task SET journal = (SELECT id FROM next) WHERE id = ANY(ARRAY(SELECT id FROM found)))
 INSERT INTO reparto.shelf AS s SELECT journal, shelf, -count(*), -sum(bytes), max(seq) FROM found
@@ -60,8 +59,7 @@ func (s *Store) moveHomes(ctx context.Context, conn *pgxpool.Conn, functions []s
 	}
 	var homes []task.Setting
 	t.begin()
-	statement := fmt.Sprintf(moveHomes, s.stateIndex(task.UnfinishedStates).first)
-	t.batch.Queue(statement, t.journals, names, s.o.Node, s.o.Address, s.o.Build)
+	t.batch.Queue(moveHomes, t.journals, names, s.o.Node, s.o.Address, s.o.Build)
 	t.batch.Queue(notify, s.notification(swapAnnounced))
 	t.batch.Queue("SELECT name, body FROM reparto.setting WHERE kind = 4 AND name = ANY($1::bytea[])", names).Query(func(rows pgx.Rows) (err error) {
 		homes, err = pgx.CollectRows(rows, func(row pgx.CollectableRow) (task.Setting, error) {

@@ -36,7 +36,7 @@ const isSealed = "SELECT convalidated FROM pg_constraint WHERE conname = '" + re
 
 func TestOpen_LargeDefaultPartitionOfVersionSix_GetsItsConstraintBesideTheWrites(t *testing.T) {
 	t.Parallel()
-	url, old := ofVersion(t, 6)
+	url := ofVersion(t, 6)
 	conn := session(t, url)
 	run(t, conn, `INSERT INTO reparto.outcome (id, journal, function, owner, state, forget_at, drop_on, record)
 VALUES ('early', 1, 'f', '', 4, now() + interval '20 days', current_date + 20, 'r')`)
@@ -46,12 +46,12 @@ VALUES ('early', 1, 'f', '', 4, now() + interval '20 days', current_date + 20, '
 		t.Error("a migration has added the constraint, which a subscriber must not have")
 	}
 	run(t, conn, "UPDATE pg_class SET relpages = 1000000 WHERE relname = 'outcome_rest'")
-	open(t, url, "new")
+	s := open(t, url, "new")
 	testkit.Eventually(t, "the constraint is valid", func() bool { return ask(t, conn, isSealed) == "true" })
 	if day := ask(t, conn, "SELECT drop_on FROM reparto.outcome WHERE id = 'early'"); day != "infinity" {
 		t.Errorf("the early outcome has the day %q", day)
 	}
-	storetest.Write(t, old, storetest.New(storetest.Full("later", task.Succeeded)))
+	storetest.Write(t, s, storetest.New(storetest.Full("later", task.Succeeded)))
 }
 
 func TestPartition_NeededOutcomesInManyRanges_AreAllKept(t *testing.T) {

@@ -23,14 +23,13 @@ func TestWrite_AssignmentsOfWarmTasks_AddNoIndexEntry(t *testing.T) {
 }
 
 // The old store has the statements of 0.5.0, since it does not look at the tables again.
-func TestMigrate_ToPhasesBesideAnOlderBalancer_ListsEachState(t *testing.T) {
+func TestMigrate_ToPhases_ListsEachState(t *testing.T) {
 	testkit.Long(t)
 	t.Parallel()
-	url, old := ofVersion(t, 7)
-	execute(t, url, "TRUNCATE reparto.outcome")
 	want := map[task.State][]string{}
-	write := func(s *Store, c task.Change) {
-		storetest.Write(t, s, c)
+	var changes []task.Change
+	write := func(c task.Change) {
+		changes = append(changes, c)
 		for state, ids := range want {
 			want[state] = slices.DeleteFunc(ids, func(id string) bool { return id == c.Record.ID })
 		}
@@ -45,22 +44,25 @@ func TestMigrate_ToPhasesBesideAnOlderBalancer_ListsEachState(t *testing.T) {
 			storetest.New(storetest.Full(id, task.Running)),
 		}
 	}
-	writeEachTransition := func(s *Store, prefix string) {
+	writeEachTransition := func(prefix string) {
 		for i := range 5 * 5 {
 			all := kinds(fmt.Sprint(prefix, i))
 			from, to := all[i/5], all[i%5]
-			if write(s, from); i/5 != i%5 {
+			if write(from); i/5 != i%5 {
 				to.New, to.Was, to.WasCold = false, from.Record.State, from.Cold != nil
-				write(s, to)
+				write(to)
 			}
 		}
 	}
-	writeEachTransition(old, "before")
-	_, err := Migrate(t.Context(), url, MigrateOptions{DropOlderIndexes: true})
-	check(t, err)
-	s := open(t, url, "new")
-	writeEachTransition(old, "old")
-	writeEachTransition(s, "new")
+	writeEachTransition("before")
+	url := ofVersion(t, 7, changes...)
+	execute(t, url, "TRUNCATE reparto.outcome")
+	s := open(t, url, "old")
+	changes = nil
+	writeEachTransition("after")
+	for _, c := range changes {
+		storetest.Write(t, s, c)
+	}
 	for state, ids := range want {
 		slices.Sort(ids)
 		for _, q := range []task.Query{{}, {Order: task.ByEnqueued}, {Function: kinds("")[0].Record.Function}} {
@@ -70,7 +72,7 @@ func TestMigrate_ToPhasesBesideAnOlderBalancer_ListsEachState(t *testing.T) {
 			for _, r := range page {
 				got = append(got, r.ID)
 			}
-			if slices.Sort(got); err != nil || !slices.Equal(got, ids) || !s.phased.Load() {
+			if slices.Sort(got); err != nil || !slices.Equal(got, ids) {
 				t.Errorf("%+v: %v, want %v; error %v", q, got, ids, err)
 			}
 		}

@@ -27,13 +27,15 @@ func TestOpen_UnusableDatabase_SaysWhatToDo(t *testing.T) {
 	execute(t, newer, fmt.Sprint("UPDATE reparto.meta SET version = 99, reads_from = ", record.Generation+1))
 	limited := server.Database(t)
 	execute(t, limited, "DROP ROLE IF EXISTS guest", "CREATE ROLE guest LOGIN")
+	const needs = `the tables have version %d (0: none), and this balancer needs %d: run "reparto store migrate"`
 	for _, c := range []struct {
 		name, url string
 		o         Options
 		want      string
 	}{
 		{"missing", server.URL("nowhere"), Options{Migrate: true}, "create it: createdb nowhere"},
-		{"without tables", server.Database(t), Options{}, `the tables have version 0 (0: none), and this balancer needs 1: run "reparto store migrate"`},
+		{"without tables", server.Database(t), Options{}, fmt.Sprintf(needs, 0, len(steps))},
+		{"of the last release", ofVersion(t, 10), Options{}, fmt.Sprintf(needs, 10, len(steps))},
 		{"of another program", foreign, Options{Migrate: true}, `has a schema "reparto" that no balancer created: use another database`},
 		{"of a newer balancer", newer, Options{Migrate: true}, tooNew(99).Error()},
 		{"of another cluster", migrated, Options{Cluster: "test"}, `belongs to the cluster "reparto", and this balancer to "test"`},
@@ -87,7 +89,7 @@ func TestMigrate_OlderTables_KeepTheirTasks(t *testing.T) {
 	defer conn.Close(t.Context())
 	later := append(slices.Clone(steps), step{"ALTER TABLE reparto.task ADD note text", 1, ""})
 	for range 2 { // the second time has nothing to do
-		if _, to, err := migrate(t.Context(), conn, DefaultCluster, later, restoreOlder); err != nil || to != len(later) {
+		if _, to, err := takeSteps(t.Context(), conn, DefaultCluster, later, ""); err != nil || to != len(later) {
 			t.Fatalf("migrated to %d, error %v", to, err)
 		}
 	}
@@ -98,7 +100,7 @@ func TestMigrate_OlderTables_KeepTheirTasks(t *testing.T) {
 	storetest.Want(t, s, "new", storetest.Full("new", task.Queued))
 
 	failing := append(slices.Clone(later), step{"CREATE TABLE reparto.half (); SELECT 1/0", 1, ""})
-	if _, _, err := migrate(t.Context(), conn, DefaultCluster, failing, restoreOlder); err == nil {
+	if _, _, err := takeSteps(t.Context(), conn, DefaultCluster, failing, ""); err == nil {
 		t.Error("a failing step was ignored")
 	}
 	if has, _, _, err := version(t.Context(), conn, DefaultCluster); err != nil || has != len(later) {

@@ -14,7 +14,7 @@ func TestOpen_SequencesWereNotCopied_RaisesThemAll(t *testing.T) {
 	closeStore(t, open(t, url, "a"))
 	execute(t, url, `INSERT INTO reparto.journal
 (id, name, epoch, beat, holder, holder_name, address, build, since, settled)
-OVERRIDING SYSTEM VALUE VALUES (40, 'b', 1, 1, 7, 'b', '', '', now(), 60)`,
+OVERRIDING SYSTEM VALUE VALUES (40, 'b', 1, 1, NULL, 'b', '', '', now(), 60)`,
 		"INSERT INTO reparto.mail (id, journal, kind, body) OVERRIDING SYSTEM VALUE VALUES (50, 40, 0, '')",
 		"INSERT INTO reparto.shelf_change VALUES (40, '', 1, 1, 1)")
 	s, conn := open(t, url, "a"), session(t, url)

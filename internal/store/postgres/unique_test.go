@@ -13,20 +13,16 @@ import (
 
 func TestMigrate_LargeTable_GetsTheUniqueIndexAfterItsStep(t *testing.T) {
 	t.Parallel()
-	url, s := ofVersion(t, 8)
-	var backlog []task.Change
-	for i := range 3000 {
-		backlog = append(backlog, storetest.New(storetest.Small(fmt.Sprint("backlog", i), task.Queued)))
-	}
-	storetest.Write(t, s, backlog...)
-	_, _, err := migrate(t.Context(), session(t, url), DefaultCluster, steps, keepOlder)
+	url := ofVersion(t, 8, storetest.New(storetest.Small("backlog", task.Queued)))
+	conn := session(t, url)
+	run(t, conn, `INSERT INTO reparto.task (id, journal, function, owner, state, record)
+SELECT id || n, journal, function, owner, state, record FROM reparto.task, generate_series(1, 3000) n`)
+	_, _, err := migrate(t.Context(), conn, DefaultCluster)
 	check(t, err)
-	storetest.Write(t, s, storetest.New(storetest.Unique("early", "v", task.Queued)))
-	if s.HasUniqueIndex() {
-		t.Error("the step has built the index while writes waited")
+	if has, err := readTables(t.Context(), conn); err != nil || has.hasUniqueIndex {
+		t.Errorf("the step has built the index while writes waited; error %v", err)
 	}
-	_, err = Migrate(t.Context(), url, MigrateOptions{})
-	check(t, err)
+	s := open(t, url, "a")
 	storetest.Write(t, s, storetest.New(storetest.Unique("a", "v", task.Queued)))
 	verdicts, err := s.Write(t.Context(), []task.Change{storetest.New(storetest.Unique("b", "v", task.Queued))})
 	if len(verdicts) == 0 || verdicts[0].Code != task.Conflict {

@@ -12,7 +12,6 @@ import (
 	"reparto/internal/core/task"
 	"reparto/internal/store/storetest"
 	"reparto/internal/test/testkit"
-	"reparto/internal/test/testkit/servers"
 )
 
 const publish = "CREATE PUBLICATION changes FOR ALL TABLES"
@@ -35,29 +34,6 @@ func ask(t *testing.T, conn *pgx.Conn, query string) (value string) {
 		t.Fatalf("%s: %v", query, err)
 	}
 	return value
-}
-
-// versionOne returns a database with tables of version 1, and a store that leaves them so.
-// It has the failed task "failed".
-func versionOne(t *testing.T) (url string, s *Store) {
-	t.Helper()
-	return ofVersion(t, 1)
-}
-
-// ofVersion is like versionOne, for any version.
-func ofVersion(t *testing.T, version int) (url string, s *Store) {
-	t.Helper()
-	url = servers.SharedPostgres(t).Database(t)
-	if _, _, err := migrate(t.Context(), session(t, url), DefaultCluster, steps[:version], restoreOlder); err != nil {
-		t.Fatal(err)
-	}
-	s, err := Open(t.Context(), url, Options{Node: "old"})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { closeStore(t, s) })
-	storetest.Write(t, s, storetest.New(storetest.Full("failed", task.Failed)))
-	return url, s
 }
 
 // fillOutcomes makes today's partition and the default one large.
@@ -83,19 +59,15 @@ func TestTables_EachOne_HasAReplicaIdentity(t *testing.T) {
 func TestOpen_PublishedTablesOfVersionOne_GetTheirKeyAndKeepTheirRows(t *testing.T) {
 	testkit.Long(t)
 	t.Parallel()
-	url, old := versionOne(t)
+	url := ofVersion(t, 1)
 	execute(t, url, fillOutcomes,
 		"INSERT INTO reparto.outcome SELECT * FROM reparto.outcome WHERE id IN ('o1', 'o2')",
 		"INSERT INTO reparto.outcome SELECT id, journal, function, owner, 5, forget_at + '1s', drop_on, record FROM reparto.outcome WHERE id = 'o3'",
 		publish)
-	open(t, url, "new")
-	conn := session(t, url)
-	testkit.Eventually(t, "the tables have the newest version", func() bool {
-		return ask(t, conn, "SELECT version FROM reparto.meta") == fmt.Sprint(len(steps))
-	})
+	s, conn := open(t, url, "new"), session(t, url)
 	for query, want := range map[string]string{
-		withoutIdentity:                       "",
-		"SELECT reads_from FROM reparto.meta": "1",
+		withoutIdentity:                    "",
+		"SELECT version FROM reparto.meta": fmt.Sprint(len(steps)),
 		"SELECT (count(*), count(DISTINCT id)) FROM reparto.outcome":                                                               "(3002,3001)",
 		"SELECT count(*) FROM pg_index WHERE indrelid = 'reparto.outcome_rest'::regclass AND indexrelid::regclass::text !~ '_by_'": "3",
 	} {
@@ -103,14 +75,14 @@ func TestOpen_PublishedTablesOfVersionOne_GetTheirKeyAndKeepTheirRows(t *testing
 			t.Errorf("%s: got %q, want %q", query, got, want)
 		}
 	}
-	storetest.Write(t, old, storetest.Later(storetest.Full("failed", task.Queued), task.Failed))
-	storetest.Want(t, old, "failed", storetest.Full("failed", task.Queued))
+	storetest.Write(t, s, storetest.Later(storetest.Full("failed", task.Queued), task.Failed))
+	storetest.Want(t, s, "failed", storetest.Full("failed", task.Queued))
 }
 
 func TestMigrate_DuringABackup_LetsBalancersWriteAndResumes(t *testing.T) {
 	testkit.Long(t)
 	t.Parallel()
-	url, old := versionOne(t)
+	url := ofVersion(t, 1)
 	execute(t, url, fillOutcomes)
 	backup, conn := session(t, url), session(t, url)
 	if _, err := backup.Exec(t.Context(), "BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT count(*) FROM reparto.outcome"); err != nil {
@@ -133,7 +105,7 @@ func TestMigrate_DuringABackup_LetsBalancersWriteAndResumes(t *testing.T) {
 	}
 	begin()
 	begin()
-	storetest.Write(t, old, storetest.New(storetest.Full("meanwhile", task.Succeeded)))
+	writeBeside(t, url)
 	if _, err := backup.Exec(t.Context(), "COMMIT"); err != nil {
 		t.Fatal(err)
 	}
@@ -145,17 +117,19 @@ func TestMigrate_DuringABackup_LetsBalancersWriteAndResumes(t *testing.T) {
 	if tables := ask(t, conn, withoutIdentity); tables != "" {
 		t.Errorf("without a key: %s", tables)
 	}
-	storetest.Want(t, old, "meanwhile", storetest.Full("meanwhile", task.Succeeded))
+	if n := ask(t, conn, "SELECT count(*) FROM reparto.outcome WHERE id = 'meanwhile'"); n != "1" {
+		t.Errorf("%s outcomes of the time of the migration remain", n)
+	}
 }
 
 // TestMigrate_TableInUse_DoesNotQueueForItsLock: writes would wait behind that request.
 func TestMigrate_TableInUse_DoesNotQueueForItsLock(t *testing.T) {
 	t.Parallel()
-	url, _ := versionOne(t)
+	url := ofVersion(t, 1)
 	if _, err := session(t, url).Exec(t.Context(), "BEGIN; SELECT FROM reparto.outcome"); err != nil {
 		t.Fatal(err)
 	}
-	if _, _, err := migrate(t.Context(), session(t, url), DefaultCluster, steps, restoreOlder); !errors.As(err, new(*inUseError)) {
+	if _, _, err := takeSteps(t.Context(), session(t, url), DefaultCluster, steps, ""); !errors.As(err, new(*inUseError)) {
 		t.Errorf("got %v, want no request for a lock", err)
 	}
 }
@@ -167,9 +141,11 @@ func TestWrite_OneChangeCanNeverSucceed_OthersAreStored(t *testing.T) {
 		return fmt.Sprintf(`CREATE FUNCTION forbid() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN RAISE 'no' USING ERRCODE = '%s'; END $$;
 CREATE TRIGGER forbid BEFORE INSERT ON reparto.task FOR EACH ROW WHEN (new.id = 'failed') EXECUTE FUNCTION forbid()`, code)
 	}
-	for code, cause := range map[string]string{noIdentity: publish, "42501": trigger("42501"), "XX001": trigger("XX001")} {
+	for code, cause := range map[string]string{noIdentity: trigger(noIdentity), "42501": trigger("42501"), "XX001": trigger("XX001")} {
 		t.Run(code, func(t *testing.T) {
-			url, s := versionOne(t)
+			url := database(t)
+			s := open(t, url, "a")
+			storetest.Write(t, s, storetest.New(storetest.Full("failed", task.Failed)))
 			execute(t, url, cause)
 			verdicts, err := s.Write(t.Context(), []task.Change{
 				storetest.New(storetest.Full("a", task.Queued)),

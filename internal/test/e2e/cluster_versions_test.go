@@ -19,7 +19,7 @@ import (
 // one can still use.
 func nextBalancer(t *testing.T) string {
 	t.Helper()
-	const file, last = "../../store/postgres/schema.go", "\n}\n\n// oldestUsable"
+	const file, last = "../../store/postgres/schema.go", "\n}\n\nfunc file("
 	source, err := os.ReadFile(file)
 	if err != nil {
 		t.Fatal(err)

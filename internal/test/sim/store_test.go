@@ -262,8 +262,6 @@ func (s *sharedStore) Forgettable(ctx context.Context, at time.Time, p task.Page
 	return s.page(ctx, func() ([]task.Record, string, error) { return s.Store.Forgettable(ctx, at, p) })
 }
 
-func (s *sharedStore) HasNotes() bool { return true }
-
 func (s *sharedStore) Close(limit time.Duration) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(s.life.ctx), limit)
 	defer cancel()

@@ -21,7 +21,7 @@
 //
 // OUTPUT. For a task with `takes_output`, the peer passes on what its worker sends, before the
 // result. It acknowledges items to the worker only when the owner has, and sends the others again
-// in each new conversation. An older peer sends none.
+// in each new conversation.
 //
 // SAVES. The peer passes on the saves of its workers, after their output and before their results,
 // and the owner's answers back. It sends the unanswered ones again in each new conversation.
@@ -172,10 +172,9 @@ type Report struct {
 	// Identifies the balancer's blob store. Empty: it has none. Balancers with the same one
 	// exchange references instead of large payloads and results.
 	Blobs string `protobuf:"bytes,5,opt,name=blobs,proto3" json:"blobs,omitempty"`
-	// The balancer reserves slots for Bids. An older one ignores them.
+	// Always true, for 0.11.0.
 	TakesBids bool `protobuf:"varint,6,opt,name=takes_bids,json=takesBids,proto3" json:"takes_bids,omitempty"`
-	// The longest time until the next Report, while no tasks are handed over. 0: an older
-	// balancer, which sends one every second and expects the same of all others.
+	// The longest time until the next Report, while no tasks are handed over.
 	QuietMs uint32 `protobuf:"varint,7,opt,name=quiet_ms,json=quietMs,proto3" json:"quiet_ms,omitempty"`
 	// Its workers run in its own process, so a task may have caused its death.
 	SharedFate bool `protobuf:"varint,8,opt,name=shared_fate,json=sharedFate,proto3" json:"shared_fate,omitempty"`
@@ -431,9 +430,10 @@ type Hello struct {
 	// The journals that the balancer holds, in a store that several balancers share. It
 	// takes over the tasks that the peer runs for an earlier holder.
 	Journals []*Journal `protobuf:"bytes,3,rep,name=journals,proto3" json:"journals,omitempty"`
-	// The balancer knows SAVES. Otherwise the peer refuses the saves of its tasks.
+	// Always true, for 0.11.0.
 	Saves bool `protobuf:"varint,4,opt,name=saves,proto3" json:"saves,omitempty"`
-	// As reparto.v1.Ack.features. The peer refuses a save that needs one that is missing.
+	// The names of options in reparto.v1.Ack.features. A balancer without `forward` is older than 0.11.0, and gets
+	// no answer.
 	Features      []string `protobuf:"bytes,5,rep,name=features,proto3" json:"features,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

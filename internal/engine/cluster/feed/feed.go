@@ -2,7 +2,7 @@
 //
 // While it has followers, a Feed asks the other balancers for their changes several times a
 // second. They collect changes only while they are asked. Where a batch is missing, because a
-// balancer has come, gone, fallen behind or is too old, the Feed reads the outcomes of that time
+// balancer has come, gone or fallen behind, the Feed reads the outcomes of that time
 // from the store. So short states may be missing, but no outcome that the store still has.
 package feed
 

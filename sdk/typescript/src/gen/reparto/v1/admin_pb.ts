@@ -319,7 +319,7 @@ export type Worker = Message<"reparto.v1.Worker"> & {
 
   /**
    * Attempts that it has failed since it connected, and timeouts that count against it. Waits and
-   * snoozes are no failures. Older balancers set neither this field nor the next two.
+   * snoozes are no failures.
    *
    * @generated from field: int64 tasks_failed = 17;
    */
@@ -1306,7 +1306,7 @@ export type FunctionLimits = Message<"reparto.v1.FunctionLimits"> & {
 
   /**
    * The options of new tasks that name none; see EnqueueTask. 0 or absent: the balancer's
-   * default. They need the feature `function-defaults`.
+   * default.
    *
    * @generated from field: int32 default_max_attempts = 13;
    */
@@ -1324,15 +1324,14 @@ export type FunctionLimits = Message<"reparto.v1.FunctionLimits"> & {
 
   /**
    * The longest wait of a key with `key_debounce`: from that period to 240 h. 0 or absent: ten
-   * periods. It needs the feature `debounce-max`.
+   * periods.
    *
    * @generated from field: google.protobuf.Duration key_debounce_max = 16;
    */
   keyDebounceMax?: Duration;
 
   /**
-   * `balance` and `max_wait` need the feature `balancing`. So that an older client can't remove them
-   * unawares, SetFunctionLimits keeps each that is absent from these limits. To remove them, send
+   * SetFunctionLimits keeps `balance` and `max_wait` if they are absent from these limits. To remove them, send
    * BALANCE_ROUND_ROBIN and a `max_wait` of 0, or no limits at all.
    *
    * @generated from field: reparto.v1.Balance balance = 17;
@@ -2088,62 +2087,19 @@ export type GetServerInfoResponse = Message<"reparto.v1.GetServerInfoResponse"> 
 
   /**
    * The versions of the contract that the balancer serves, as protobuf packages, oldest
-   * first: "reparto.v1". Within a version, fields and methods are only added. Empty: an
-   * older balancer, which serves "reparto.v1".
+   * first: "reparto.v1". Within a version, fields and methods are only added.
    *
    * @generated from field: repeated string contract_versions = 17;
    */
   contractVersions: string[];
 
   /**
-   * The named features that a request may use. With a shared store: those that all live
-   * balancers have. A balancer ignores fields that it does not know, so a client must not
-   * send an option whose feature is missing here: the SDKs fail with FEATURE_MISSING.
+   * RELEASES. Each name such as "0.12" says that this balancer, and all that share its store, know the contract of
+   * that release. A balancer ignores fields that it does not know. So a client or worker looks for the name of its own
+   * release once for each connection, and sends no task and no `register` without it: the SDKs fail with
+   * FEATURE_MISSING. In a rolling upgrade, the name appears when the last balancer has been replaced.
    *
-   *   after           EnqueueTask.after, TaskFilter.waiting
-   *   age             EnqueueTask.age
-   *   balancing       `balance` and `max_wait` of FunctionLimits
-   *   blobs           payload_ref
-   *   callbacks       on_finish
-   *   cluster-counts  `cluster` of GetServerInfo and ListFunctions
-   *   cluster-limits  `scope`, `key_order` and `key_debounce` of FunctionLimits
-   *   cluster-views   `cluster` of ListWorkers, ListKeys and ListTextPeers; it depends only on
-   *                   the balancer that answers
-   *   debounce-max    FunctionLimits.key_debounce_max
-   *   dependents      TaskFilter.after, include_dependents
-   *   error-types     TaskFilter.error_type
-   *   keep-first      ON_LIMIT_KEEP_FIRST
-   *   manual          EnqueueTask.manual, TaskFilter.manual, AnswerTask
-   *   reschedule      RescheduleTask, RescheduleTasks
-   *   retry-from      RetryTaskRequest.from_name
-   *   failed-steps    RetryTaskRequest.repeat_failed and repeat_steps, Task.failed_steps
-   *   step-keys       AssignTask.key_seed
-   *   signals         SendSignal; see also Ack.features, as for the next two
-   *   clean-up        Child.on_abort
-   *   omit-result     Child.omit_result
-   *   receive-any     Receive.signals; see also Ack.features, as for the next two
-   *   wait-order      Save.poll, Receive.timeout
-   *   begin-again     Save.begin_again
-   *   drop-signal     RetryTaskRequest.drop_signal
-   *   repair          RepairTask
-   *   forward         Register.forwards; it depends only on the balancer that answers
-   *   steps           TaskFilter.parent_id and no_parent; see also Ack.saves
-   *   extended-cron   L, #, ? and full names in Schedule.cron
-   *   failed-retention  EnqueueTask.failed_retention
-   *   function-defaults  `default_max_attempts`, `default_attempt_timeout` and
-   *                   `default_retention` of FunctionLimits
-   *   keep-paused     PutScheduleRequest.keep_paused
-   *   key-filter      TaskFilter.key
-   *   key-patterns    `key_max_running_for` and `key_rate_for` of FunctionLimits
-   *   keys            key
-   *   linger          linger, linger_ms
-   *   output          TaskService.ReadOutput
-   *   task-filters    ListTasksRequest.filter, beyond `state` and `function`
-   *   task-order      ListTasksRequest.order
-   *   unique          EnqueueTask.unique and unique_until_start
-   *
-   * Empty: an older balancer. If it has `contract_versions`, it has blobs, callbacks,
-   * cluster-counts, keys, linger and task-filters; otherwise it has none.
+   * The other names are constant. The SDKs of 0.11.0 look for them.
    *
    * @generated from field: repeated string features = 18;
    */
@@ -2166,7 +2122,7 @@ export type GetServerInfoResponse = Message<"reparto.v1.GetServerInfoResponse"> 
 
   /**
    * The balancer's --node, or else the name of its host. With `store`, it identifies the balancer
-   * across restarts. It may be empty if the store is in memory, or the balancer is older.
+   * across restarts. It may be empty if the store is in memory.
    *
    * @generated from field: string node = 30;
    */
@@ -3011,7 +2967,7 @@ export enum OnLimit {
    * While its key has an unfinished task, the new one is dropped, whatever its payload. Submit waits
    * for the outcome of the first. Enqueue answers with its id and `existed`, or with KEY_IN_USE if
    * the new task has an id. Callbacks and tasks with `after` wait instead. It implies SCOPE_CLUSTER,
-   * excludes `key_order` and `key_debounce`, and needs the feature `keep-first`.
+   * and excludes `key_order` and `key_debounce`.
    * A task with `unique` is dropped only for one that holds the same value, and otherwise waits too.
    *
    * @generated from enum value: ON_LIMIT_KEEP_FIRST = 4;

@@ -110,7 +110,7 @@ export enum Reason {
 
   /**
    * FAILED_PRECONDITION: the store can't list tasks by time, since it is still indexing those
-   * of an older version, or its tables were not migrated. The order by id works.
+   * of an older version. The order by id works.
    *
    * @generated from enum value: NOT_INDEXED = 342;
    */
@@ -627,8 +627,8 @@ export enum Reason {
   OPTIONS = 124,
 
   /**
-   * UNIMPLEMENTED: the balancer is too old for an option or a call, which had no effect.
-   * Update the balancer. Metadata `feature` names the missing one of
+   * UNIMPLEMENTED: the balancer, or another one on its store, is too old for the call, which had no effect.
+   * Upgrade the balancers. Metadata `feature` names the release that is missing from
    * GetServerInfoResponse.features, or `method` the missing call.
    *
    * @generated from enum value: FEATURE_MISSING = 125;

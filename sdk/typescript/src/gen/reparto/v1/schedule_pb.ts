@@ -311,7 +311,7 @@ export type PutScheduleRequest = Message<"reparto.v1.PutScheduleRequest"> & {
 
   /**
    * If the schedule is paused, it stays so, with the note of its pause. A deploy sets this so as
-   * not to undo what an operator did. Needs the feature `keep-paused`.
+   * not to undo what an operator did.
    *
    * @generated from field: bool keep_paused = 3;
    */

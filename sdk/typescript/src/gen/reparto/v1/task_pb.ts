@@ -344,7 +344,7 @@ export type Failure = Message<"reparto.v1.Failure"> & {
   /**
    * The type of the handler's error in the worker's language, such as KeyError or *fs.PathError.
    * It tells apart the failures of one reason. At most 128 bytes; the rest is cut. Empty: the
-   * error has none, or the worker or a balancer on its way is too old.
+   * error has none, or the worker reports none.
    *
    * @generated from field: string error_type = 6;
    */
@@ -352,7 +352,7 @@ export type Failure = Message<"reparto.v1.Failure"> & {
 
   /**
    * The name of the handler's step, or other named call, whose error this is. At most 128 bytes; the rest is cut.
-   * Empty: there is none, or the worker or a balancer on its way is too old.
+   * Empty: there is none, or the worker reports none.
    *
    * @generated from field: string step = 7;
    */
@@ -584,8 +584,7 @@ export type ClientLimits = Message<"reparto.v1.ClientLimits"> & {
   heartbeatIntervalMs: bigint;
 
   /**
-   * As in GetServerInfoResponse. Empty: an older balancer. If it has `heartbeat_interval_ms`,
-   * it has `keys` and `linger`; otherwise it has neither.
+   * As in GetServerInfoResponse.
    *
    * @generated from field: repeated string features = 8;
    */
@@ -846,7 +845,7 @@ export type EnqueueTask = Message<"reparto.v1.EnqueueTask"> & {
 
   /**
    * Replaces `retention` if the task ends FAILED or EXPIRED. 0 or absent: the longer of
-   * `retention` and the balancer's --failed-retention. Needs the feature `failed-retention`.
+   * `retention` and the balancer's --failed-retention.
    *
    * @generated from field: google.protobuf.Duration failed_retention = 17;
    */
@@ -885,8 +884,7 @@ export type EnqueueTask = Message<"reparto.v1.EnqueueTask"> & {
   onFinish?: Callback;
 
   /**
-   * The tasks that must finish first. It is part of the content too. Needs the feature
-   * `after`. A schedule's task can't have it.
+   * The tasks that must finish first. It is part of the content too. A schedule's task can't have it.
    *
    * @generated from field: reparto.v1.After after = 41;
    */
@@ -895,7 +893,7 @@ export type EnqueueTask = Message<"reparto.v1.EnqueueTask"> & {
   /**
    * For relays, such as that of the outbox: how long ago the task was made. `time_to_live` then
    * counts from that time, or from a later start. A task whose deadline has passed is stored as
-   * EXPIRED, not refused. Needs the feature `age`. A schedule's task can't have it.
+   * EXPIRED, not refused. A schedule's task can't have it.
    *
    * @generated from field: google.protobuf.Duration age = 18;
    */
@@ -903,7 +901,7 @@ export type EnqueueTask = Message<"reparto.v1.EnqueueTask"> & {
 
   /**
    * The task goes to no worker: it is SCHEDULED until AnswerTask gives it its outcome, or it expires.
-   * It is part of the content. Needs the feature `manual`.
+   * It is part of the content.
    *
    * @generated from field: bool manual = 42;
    */
@@ -912,8 +910,7 @@ export type EnqueueTask = Message<"reparto.v1.EnqueueTask"> & {
   /**
    * Deduplicates tasks. While another task of the same owner, function and key holds this value, the new task is
    * dropped, and answered as under ON_LIMIT_KEEP_FIRST. A task holds its value until its first outcome; RetryTask
-   * removes the value. It has the form of a key. A task with `after` and a clean-up can't have it. Needs the
-   * feature `unique`.
+   * removes the value. It has the form of a key. A task with `after` and a clean-up can't have it.
    *
    * @generated from field: string unique = 43;
    */
@@ -1045,7 +1042,7 @@ export type Input = Message<"reparto.v1.Input"> & {
   /**
    * Identifies what a child was started with: the first 8 bytes, big-endian, of the SHA-256 of its function,
    * a zero byte and its payload. A handler can thus notice that a name now stands for other content.
-   * 0: unknown, as for a child that an older balancer has started.
+   * 0: unknown, as for a child that an earlier release has stored.
    *
    * @generated from field: fixed64 digest = 7;
    */
@@ -2010,7 +2007,7 @@ export type GetTaskRequest = Message<"reparto.v1.GetTaskRequest"> & {
 
   /**
    * Include Task.steps and Task.signals, which add up to 2 MiB each without their values. Values are left out
-   * from where they exceed `max_payload_bytes` together. An older balancer has none.
+   * from where they exceed `max_payload_bytes` together.
    *
    * @generated from field: bool steps = 4;
    */
@@ -2150,7 +2147,7 @@ export type ListTasksRequest = Message<"reparto.v1.ListTasksRequest"> & {
   filter?: TaskFilter;
 
   /**
-   * Keep it for all pages. An order by time needs the feature `task-order`, and is refused
+   * Keep it for all pages. An order by time is refused
    * with NOT_INDEXED while the store lacks its index.
    *
    * @generated from field: reparto.v1.TaskOrder order = 6;
@@ -2158,7 +2155,7 @@ export type ListTasksRequest = Message<"reparto.v1.ListTasksRequest"> & {
   order: TaskOrder;
 
   /**
-   * Include Task.payload_preview, where the caller may see the payload. An older balancer omits it.
+   * Include Task.payload_preview, where the caller may see the payload.
    *
    * @generated from field: bool previews = 7;
    */
@@ -2242,52 +2239,50 @@ export type TaskFilter = Message<"reparto.v1.TaskFilter"> & {
   metadata: { [key: string]: string };
 
   /**
-   * Only tasks that wait for dependencies, children or an answer. Needs the feature `after`.
+   * Only tasks that wait for dependencies, children or an answer.
    *
    * @generated from field: bool waiting = 10;
    */
   waiting: boolean;
 
   /**
-   * The key of the task. Needs the feature `key-filter`: an older balancer would select the
-   * tasks of all keys, also to cancel or delete them.
+   * The key of the task.
    *
    * @generated from field: string key = 11;
    */
   key: string;
 
   /**
-   * `failure.error_type` of the task; "-" selects the failures without one. Needs the feature
-   * `error-types`.
+   * `failure.error_type` of the task; "-" selects the failures without one.
    *
    * @generated from field: string error_type = 12;
    */
   errorType: string;
 
   /**
-   * Only the dependents of the task with this id: those that name it in `after`. Needs the feature
-   * `dependents`. It fails with NOT_INDEXED while the store is being upgraded.
+   * Only the dependents of the task with this id: those that name it in `after`. It fails with NOT_INDEXED
+   * while the store is being upgraded.
    *
    * @generated from field: string after = 13;
    */
   after: string;
 
   /**
-   * Only the children of the task with this id. Needs the feature `steps`.
+   * Only the children of the task with this id.
    *
    * @generated from field: string parent_id = 14;
    */
   parentId: string;
 
   /**
-   * Only tasks that have no parent. Needs the feature `steps`.
+   * Only tasks that have no parent.
    *
    * @generated from field: bool no_parent = 15;
    */
   noParent: boolean;
 
   /**
-   * Only manual tasks. Needs the feature `manual`.
+   * Only manual tasks.
    *
    * @generated from field: bool manual = 16;
    */
@@ -2525,8 +2520,7 @@ export type RetryTaskRequest = Message<"reparto.v1.RetryTaskRequest"> & {
 
   /**
    * Also retry the tasks that are cancelled because of this one, directly or through others, each as
-   * by a RetryTask of its own. The task itself may then have been retried before. Needs the feature
-   * `dependents`.
+   * by a RetryTask of its own. The task itself may then have been retried before.
    *
    * @generated from field: bool include_dependents = 2;
    */
@@ -2535,16 +2529,15 @@ export type RetryTaskRequest = Message<"reparto.v1.RetryTaskRequest"> & {
   /**
    * The name of a step, sleep, receive or child of the task, or Failure.step of its outcome. The task forgets that
    * name and all that it has saved after it. So its handler repeats these steps, starts new children, and takes
-   * these signals again. It also registers its clean-ups anew. An unknown name gets STEP_NOT_FOUND. Needs the
-   * feature `retry-from`. ":end" forgets no name and no failure, and so continues a task with clean-ups.
+   * these signals again. It also registers its clean-ups anew. An unknown name gets STEP_NOT_FOUND.
+   * ":end" forgets no name and no failure, and so continues a task with clean-ups.
    *
    * @generated from field: string from_name = 3;
    */
   fromName: string;
 
   /**
-   * Call all failed steps again, also those whose errors the handler has dealt with. Saved steps stay. Needs the
-   * feature `failed-steps`.
+   * Call all failed steps again, also those whose errors the handler has dealt with. Saved steps stay.
    *
    * @generated from field: bool repeat_failed = 4;
    */
@@ -2558,8 +2551,7 @@ export type RetryTaskRequest = Message<"reparto.v1.RetryTaskRequest"> & {
   repeatSteps: string[];
 
   /**
-   * `from_name` is that of a receive, and the signal that it has taken is deleted, so it takes the next one. Needs the
-   * feature `drop-signal`.
+   * `from_name` is that of a receive, and the signal that it has taken is deleted, so it takes the next one.
    *
    * @generated from field: bool drop_signal = 6;
    */
@@ -3412,7 +3404,7 @@ export type FailureReason = Message<"reparto.v1.FailureReason"> & {
 
   /**
    * `failure.error_type` of the tasks, or "-" if they have none, so that it selects this group
-   * in a TaskFilter. Empty: an older balancer, whose groups have all types.
+   * in a TaskFilter.
    *
    * @generated from field: string error_type = 7;
    */
@@ -3590,7 +3582,7 @@ export type ExplainTaskResponse = Message<"reparto.v1.ExplainTaskResponse"> & {
 
   /**
    * An attempt of this task ended at least a second ago, and its handler has not returned. This is
-   * also set if the task has an outcome. Older balancers never set it.
+   * also set if the task has an outcome.
    *
    * @generated from field: bool stuck = 48;
    */
@@ -4118,7 +4110,7 @@ export enum TaskView {
   FULL = 1,
 
   /**
-   * All but the payload. Older balancers refuse or ignore it.
+   * All but the payload.
    *
    * @generated from enum value: TASK_VIEW_BASIC = 2;
    */
@@ -4288,7 +4280,7 @@ export const TaskService: GenService<{
    *
    * The time limit is as for Submit. `task_id`, `linger` and `payload_ref` are refused, since
    * nobody could join the call, and so is a function whose limits make the balancer store its
-   * calls. An older balancer answers UNIMPLEMENTED, which the SDKs report as FEATURE_MISSING.
+   * calls.
    * buf:lint:ignore RPC_REQUEST_STANDARD_NAME
    * buf:lint:ignore RPC_REQUEST_RESPONSE_UNIQUE
    *
@@ -4416,7 +4408,7 @@ export const TaskService: GenService<{
   /**
    * AnswerTask gives a manual task its outcome. The first answer wins: a repeat of it succeeds, and
    * another one gets TASK_FINISHED. A task that is not manual gets TASK_NOT_MANUAL, and one that
-   * still waits for other tasks or for its time TASK_WAITING. Needs the feature `manual`.
+   * still waits for other tasks or for its time TASK_WAITING.
    *
    * @generated from rpc reparto.v1.TaskService.AnswerTask
    */
@@ -4428,7 +4420,7 @@ export const TaskService: GenService<{
   /**
    * SendSignal puts a value into the inbox of an enqueued task, and returns once that is on disk. The task's
    * handler takes the signals of a name in their order, each once; see SIGNALS in worker.proto. The task need
-   * not wait for it yet, or have begun. Needs the feature `signals`.
+   * not wait for it yet, or have begun.
    *
    * The refusals are TASK_NOT_FOUND, TASK_FINISHED, INBOX_CLOSED, INBOX_FULL, SIGNAL_ID_CONFLICT, and
    * TASK_TAKES_NO_SIGNALS. A repeat of a stored signal succeeds, also once the task has finished.
@@ -4457,8 +4449,7 @@ export const TaskService: GenService<{
     output: typeof RetryTaskResponseSchema;
   },
   /**
-   * RepairTask is RetryTask with the options that an older balancer must not ignore. That one lacks this call, and
-   * so changes nothing. Needs the feature `repair`.
+   * RepairTask is RetryTask with further options.
    *
    * @generated from rpc reparto.v1.TaskService.RepairTask
    */
@@ -4470,7 +4461,7 @@ export const TaskService: GenService<{
   /**
    * RescheduleTask runs a task now, or moves it to another time, if it waits only for its time: for
    * the end of a delay, a debounce, a backoff or a snooze. It returns once that is on disk. A QUEUED
-   * task that is to run now stays as it is. Needs the feature `reschedule`.
+   * task that is to run now stays as it is.
    * It also moves the next try of a step (Task.step_backoff), whatever the handler's other branches wait for.
    *
    * It refuses a task in another state with TASK_NOT_SCHEDULED, also in a repeat of a call that has
@@ -4612,7 +4603,7 @@ export const TaskService: GenService<{
   },
   /**
    * ReadOutput streams the data, log lines and progress that the handlers of an enqueued task
-   * have sent. It needs the feature `output`, and works at any balancer of a shared store.
+   * have sent. It works at any balancer of a shared store.
    *
    * 1. The first response has no items. It confirms that the stream is open.
    * 2. Then come the items that are kept, in order. A task keeps its newest 1 MiB by default.

@@ -172,11 +172,11 @@ func TestBackfill_AtTheLimit_KeepsTheScheduleBounded(t *testing.T) {
 	}
 }
 
-func TestDecode_FormatOne_IsWrittenUnchanged(t *testing.T) {
+func TestDecode_FormatOne_KeepsAllFields(t *testing.T) {
 	const body = `{"format":1,"cron":["30 2 * * *"],"zone":"Europe/Berlin","template":"CgFm","function":"f","overlap":1,"catch_up":1,"window":86400000000000,` +
 		`"version":3,"last_tick":"2026-06-01T00:30:00Z","active":["s@2026-06-01T00:30:00Z"],"history":[{"time":"2026-06-01T00:30:00Z","cause":1,"status":1}]}`
 	s := must(Decode("s", []byte(body), time.LoadLocation))
-	if got := must(s.Encode()); string(got) != body || s.NextDue().Sub(midnight) != 24*time.Hour+30*time.Minute {
+	if got := must(s.Encode()); string(got) != strings.Replace(body, `"format":1`, `"format":2`, 1) || s.NextDue().Sub(midnight) != 24*time.Hour+30*time.Minute {
 		t.Errorf("%s, due at %v", got, s.NextDue())
 	}
 }

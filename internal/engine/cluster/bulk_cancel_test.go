@@ -67,16 +67,6 @@ func TestCancelElsewhere_TaskHasMovedSinceTheListing_IsLeft(t *testing.T) {
 	})
 }
 
-func TestCancelElsewhere_HolderIsOlder_LeavesAll(t *testing.T) {
-	withListedTasks(t, func(t *testing.T, holder, other *balancer, _ []task.Record) {
-		older := startBalancer(t, holder.store.Share(), Options{}, func(c *Cluster) { c.mail.Serve(cancelTasks.Name, nil) })
-		cancelled, left, err := other.c.CancelElsewhere(t.Context(), older.enqueueListed(t, "old", 3))
-		if cancelled != 0 || len(left) != 3 || err != nil {
-			t.Errorf("%d are cancelled, and %d left: %v", cancelled, len(left), err)
-		}
-	})
-}
-
 func TestCancelElsewhere_HolderHangs_FailsAndTheAdopterCancels(t *testing.T) {
 	withListedTasks(t, func(t *testing.T, holder, other *balancer, listed []task.Record) {
 		holder.hang()

@@ -38,11 +38,12 @@ func TestLink_PeerIsOlderThanTheFloor_ExchangesNoTasksUntilItIsUpgraded(t *testi
 			old.send("queue-a", &linkpb.Message{Hello: &linkpb.Hello{Conversation: number, Features: features}})
 			old.send("queue-a", &linkpb.Message{Report: &linkpb.Report{Name: "old", Offers: offers}})
 			old.send("queue-a", &linkpb.Message{Hello: &linkpb.Hello{Conversation: number, Features: features}})
-			synctest.Wait()
+			time.Sleep(reportInterval / 4)
 			old.send("queue-a", &linkpb.Message{Running: &linkpb.Running{Conversation: conversation.Load(), Offers: offers}})
+			time.Sleep(reportInterval / 4)
+			a.submit(t, newClient(), number, newTask("f"))
 			time.Sleep(reportInterval)
 		}
-		a.submit(t, newClient(), 1, newTask("f"))
 
 		ofTen := slices.DeleteFunc(slices.Clone(feature.OfWorkers), func(name string) bool { return name == "forward" })
 		converse(1, ofTen)

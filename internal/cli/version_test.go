@@ -44,8 +44,6 @@ func TestVersions_InEachList_AreInNumericOrderUpToDevelopment(t *testing.T) {
 		{"sdk/python/CHANGELOG.md", "## ", true},
 		{"sdk/typescript/CHANGELOG.md", "## ", true},
 		{"docs/operate/upgrading.md", "## From ", true},
-		{"docs/operate/older-releases.md", "## From ", true},
-		{"docs/operate/older-releases.md", "## ", true},
 	} {
 		text, err := os.ReadFile("../../" + list.file)
 		if err != nil {

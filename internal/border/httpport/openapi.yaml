@@ -220,7 +220,7 @@ paths:
   /v1/tasks/{id}/repair:
     parameters: [{$ref: "#/components/parameters/ID"}]
     post:
-      summary: Retry a task with the options that an older balancer must not ignore.
+      summary: Retry a task with further options.
       description: The answer has `plan`, which says what the retry repeats. The other parameters are those of /retry.
       parameters:
         - {name: dry_run, in: query, schema: {type: boolean}, description: "Only return the plan."}

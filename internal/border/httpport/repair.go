@@ -8,8 +8,7 @@ import (
 	pb "reparto/gen/reparto/v1"
 )
 
-// repairRoute is a retry with the options dry_run and keep_failures. It is a separate route because an older balancer
-// would ignore these options on /retry, and really retry the task.
+// repairRoute is a retry with the options dry_run and keep_failures.
 const repairRoute = "POST /v1/tasks/{id}/repair"
 
 var dryRunParameter, keepFailuresParameter = flagParameter("dry_run"), flagParameter("keep_failures")

@@ -2,7 +2,6 @@ import { fileURLToPath } from "node:url";
 import { slug } from "github-slugger";
 import { defineConfig } from "vitepress";
 import { checkAnchors } from "./anchors";
-import { writeRedirects } from "./moved";
 import { writePages } from "./pages";
 import { search } from "./search";
 import { sidebarOf } from "./sidebar";
@@ -47,6 +46,5 @@ export default defineConfig({
   },
   buildEnd({ outDir, pages }) {
     checkAnchors(outDir, pages);
-    writeRedirects(root, outDir);
   },
 });

@@ -18,7 +18,6 @@ export const search: DefaultTheme.LocalSearchOptions = {
       boost: { title: 4, titles: 2, text: 2 },
       // A guide answers most questions, and links to the reference for the rest.
       boostDocument: (id: string) => {
-        if (id.includes("/older-releases.")) return 0.1;
         if (/\/(upgrading|benchmarks)\./.test(id)) return 0.3;
         // These guides cover the same subjects for one kind of client. Their readers add that client's name.
         if (/\/guides\/(amqp|chat|django|exec|http|moving|services)\./.test(id)) return 0.7;

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	pb "reparto/gen/reparto/v1"
+	"reparto/internal/wire/feature"
 )
 
 func (b *balancer) wantNoRegistration(t *testing.T, d time.Duration) {

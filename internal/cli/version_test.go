@@ -1,11 +1,15 @@
 package cli
 
 import (
+	"fmt"
 	"os"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
+
+	"reparto/internal/store/record"
+	"reparto/internal/wire/feature"
 
 	"golang.org/x/mod/semver"
 )
@@ -30,6 +34,14 @@ func TestDevelopment_EachPackage_HasItsNumber(t *testing.T) {
 		if text, err := os.ReadFile("../../" + file); !strings.Contains(string(text), before+number) {
 			t.Errorf("%s lacks the version %s: %v", file, number, err)
 		}
+	}
+}
+
+func TestDevelopment_ReleaseNameAndGeneration_HaveItsNumber(t *testing.T) {
+	name := strings.TrimPrefix(semver.MajorMinor(Development), "v")
+	if feature.Release != name || fmt.Sprint("0.", feature.Number) != name || record.Generation != feature.Number {
+		t.Errorf("%s has the name %s, the number %d and the generation %d",
+			Development, feature.Release, feature.Number, record.Generation)
 	}
 }
 

@@ -83,7 +83,7 @@ func (s *Server) openRelay(ctx context.Context) error {
 		return fmt.Errorf("%w: prepare the outbox: %w", ErrStore, err)
 	}
 	caller := httpport.Caller{Remote: "outbox", Local: s.o.Outbox.Principal}
-	c := client.New(inProcess{httpport.NewFront(s.services, s.o.Log).As(caller)})
+	c := client.New(relayConn{httpport.NewFront(s.services, s.o.Log).As(caller)})
 	written, unsubscribe := dial.OutboxWrites.Subscribe()
 	s.relay = &relay{close: func() {
 		unsubscribe()

@@ -15,17 +15,19 @@ import (
 func announcedRelease(floor func() int) func(context.Context) int {
 	return func(ctx context.Context) int {
 		caller, known := peer.FromContext(ctx)
-		if known && caller.Addr == (inmemory.Address{}) {
+		embedded := known && caller.Addr == (inmemory.Address{})
+		if embedded || ctx.Value(relayKey{}) != nil {
 			return feature.Number
 		}
 		return min(floor(), feature.Number)
 	}
 }
 
-// inProcess marks the calls of a connection as coming from the balancer's own process.
-type inProcess struct{ grpc.ClientConnInterface }
+type relayKey struct{}
 
-func (c inProcess) Invoke(ctx context.Context, method string, req, resp any, o ...grpc.CallOption) error {
-	ctx = peer.NewContext(ctx, &peer.Peer{Addr: inmemory.Address{}})
-	return c.ClientConnInterface.Invoke(ctx, method, req, resp, o...)
+// relayConn marks its calls as those of the balancer's own relay.
+type relayConn struct{ grpc.ClientConnInterface }
+
+func (c relayConn) Invoke(ctx context.Context, method string, req, resp any, o ...grpc.CallOption) error {
+	return c.ClientConnInterface.Invoke(context.WithValue(ctx, relayKey{}, true), method, req, resp, o...)
 }

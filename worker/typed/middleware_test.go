@@ -38,7 +38,6 @@ func TestJob_MiddlewareFails_IsRetriedLikeTheHandler(t *testing.T) {
 	}
 }
 
-// docs/operate/older-releases.md advises Fatal and %w.
 func TestJob_MiddlewareReplacesAFinalError_IsRetriedUnlessItKeepsFatal(t *testing.T) {
 	job := typed.DefineJob[bool]("f").Handlers(func(_ context.Context, _ worker.Task, panics bool) error {
 		if panics {

@@ -33,10 +33,9 @@ func TestLinks_Broken_AreReported(t *testing.T) {
 		"README.md": "# Top\n[a](docs/a.md#the---flag-1) [b](#top) [c](deploy) [d](https://example.com/docs/x.md) `[e](code.md)`\n\n" +
 			"| x |\n|---|\n| [f](docs/none.md) |\n\n![g](docs/none.png) [h](docs/a.md#comment) [i][far]\n\n[far]: ../out.md\n",
 		"docs/a.md": "# The `--flag`\n## The `--flag`\n```\n# comment\n```\n" +
-			"[up](../README.md#bottom) [list](list) [old](reference/old-paths.md)\n",
+			"[up](../README.md#bottom) [list](list)\n",
 		"docs/list/b.md": "Only its directory has a link.\n",
 		"deploy/x.yaml":  "# See docs/a.md#the---flag, docs/a.md#gone and (docs/old.md).\n# https://example.com/docs/x.md\n",
-		oldPathsPage:     "| `docs/was.md` | [a](../a.md) |\n",
 		"y.go":           "// docs/was.md\n",
 		"x.go":           "// docs/list/b.md: fine\nvar page = \"../docs/moved/a.md\"\n",
 	} {
@@ -55,25 +54,6 @@ func TestLinks_Broken_AreReported(t *testing.T) {
 		"y.go: docs/was.md: no such file",
 	}
 	if got := check(t, tree); !slices.Equal(got, want) {
-		t.Errorf("got:\n%s\nwant:\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
-	}
-}
-
-func TestLinks_FaultyOldPaths_AreReported(t *testing.T) {
-	files := map[string][]byte{
-		oldPathsPage: []byte("| `docs/was.md` | [a](../a.md) |\n| `docs/lost.md` | [b](b.md) |\n" +
-			"| `docs/stub.md` | [a](../a.md) |\n| `docs/merged.md` | [a](../a.md#top) |\n"),
-		"docs/a.md":    []byte("# Top\n"),
-		"docs/stub.md": []byte("See [a](a.md).\n"),
-	}
-	released := []string{"docs/a.md#top", "docs/was.md#top", "docs/was.md#gone", "docs/unlisted.md", "docs/merged.md"}
-	want := []string{
-		"docs/lost.md: its row leads to docs/reference/b.md, which is missing",
-		"docs/stub.md: a file has this old path: delete the file or the row",
-		"docs/unlisted.md: a release names this page: add a row to " + oldPathsPage,
-		"docs/was.md#gone: a release names this heading: keep it in docs/a.md",
-	}
-	if got := checkOldPaths(files, released); !slices.Equal(got, want) {
 		t.Errorf("got:\n%s\nwant:\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
 	}
 }
@@ -115,9 +95,6 @@ func check(t *testing.T, tree fs.FS) (faults []string) {
 	for name, content := range files {
 		for _, link := range pages[name].links {
 			targets[name] = append(targets[name], follow(name, path.Dir(name), link))
-		}
-		if name == oldPathsPage {
-			continue // this page alone may mention paths that no longer exist
 		}
 		for line := range bytes.Lines(content) {
 			if !bytes.Contains(line, []byte("docs/")) {

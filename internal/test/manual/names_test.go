@@ -61,7 +61,7 @@ func TestLinks_ByShortNames_NameTodaysPages(t *testing.T) {
 		}
 		for _, found := range shortName.FindAllSubmatch(content, -1) {
 			if !pathEnds[string(found[1])] {
-				t.Errorf("%s names %s, which is no page: look it up in %s", name, found[1], oldPathsPage)
+				t.Errorf("%s names %s, which is no page", name, found[1])
 			}
 		}
 	}

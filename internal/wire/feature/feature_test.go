@@ -1,30 +1,25 @@
 package feature
 
 import (
-	"os"
 	"slices"
-	"strings"
 	"testing"
 )
 
-func TestNames_EachFeature_IsParsedAndInTheContract(t *testing.T) {
-	contract, err := os.ReadFile("../../../proto/reparto/v1/admin.proto")
-	if err != nil {
-		t.Fatal(err)
-	}
-	for s := Set(1); s < end; s <<= 1 {
-		names := s.Names()
-		if len(names) != 1 || Parse(append(names, "of-a-later-version")) != s {
-			t.Fatalf("feature %b has the names %q", s, names)
+func TestNames_OldestBalancer_DecidesWhichReleasesAreAnnounced(t *testing.T) {
+	for oldest, want := range map[int][]string{11: nil, 12: {"0.12"}, 14: {"0.12", "0.13", "0.14"}} {
+		if got := ForClients(oldest); !slices.Equal(got, slices.Concat(OfClients, want)) {
+			t.Errorf("beside %d, clients get %q", oldest, got)
 		}
-		if !strings.Contains(string(contract), "//   "+names[0]+" ") {
-			t.Errorf("GetServerInfoResponse.features does not describe %s", names[0])
+		if got := ForWorkers(oldest); !slices.Equal(got, slices.Concat(OfWorkers, want)) {
+			t.Errorf("beside %d, workers get %q", oldest, got)
 		}
 	}
 }
 
-func TestUnannounced_IsWhatTheReleaseHas(t *testing.T) {
-	if got := Unannounced.Names(); !slices.Equal(got, []string{"blobs", "callbacks", "cluster-counts", "keys", "linger", "task-filters"}) {
-		t.Fatal(got)
+// 0.11.0 knows 39 names, and its workers 8. Its own SDKs check the spelling, in internal/test/compat.
+func TestNames_OfOptions_AreThoseOfTheLastRelease(t *testing.T) {
+	distinct := slices.Compact(slices.Sorted(slices.Values(slices.Concat(OfClients, OfWorkers))))
+	if len(distinct) != 39 || len(OfClients) != 39 || len(OfWorkers) != 8 {
+		t.Errorf("%d names for clients, %d for workers, and %d in all", len(OfClients), len(OfWorkers), len(distinct))
 	}
 }

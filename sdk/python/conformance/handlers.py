@@ -1,4 +1,4 @@
-"""The action `handler`, for the driver. Without `decision` and `key`, it runs on release 0.4.0."""
+"""The action `handler`, for the driver."""
 
 import asyncio
 import builtins

@@ -128,23 +128,6 @@ def limits_of(limits: pb.FunctionLimits) -> Limits:
     )
 
 
-def features_for(limits: Limits) -> tuple[str, ...]:
-    """Return those without which a balancer would ignore a limit."""
-    used = {
-        "cluster-limits": limits.scope == "cluster"
-        or limits.key_order == "strict"
-        or limits.key_debounce,
-        "balancing": limits.balance != "round-robin" or limits.max_wait,
-        "debounce-max": limits.key_debounce_max,
-        "keep-first": limits.on_limit == "keep-first",
-        "key-patterns": limits.key_max_running_for or limits.key_rate_for,
-        "function-defaults": limits.default_max_attempts
-        or limits.default_attempt_timeout
-        or limits.default_retention,
-    }
-    return tuple(feature for feature, value in used.items() if value)
-
-
 def _rate(rate: Rate | None) -> pb.Rate | None:
     if rate is None:
         return None

@@ -20,7 +20,7 @@ _MODULES = {
         limits_pb2 outcomes_pb2 server_info_pb2 status_pb2
     """,
     "_transport": """
-        address blobs channels credentials endpoint features following forks green liveness lookup
+        address blobs channels credentials endpoint following forks green liveness lookup
         standing status store_errors store_refusals stream unary wire
     """,
     "_worker": """

@@ -14,6 +14,7 @@ from reparto import Client, NoVerdict, TaskFailed, Worker, testing
 from reparto._client import admin
 from reparto._proto import admin_pb2 as pb
 from reparto._proto.server_info_pb2 import ServerInfo
+from reparto._transport.release import RELEASE
 
 
 async def test_counts_and_workers_follow_a_task(client: Client, balancer: testing.Balancer) -> None:
@@ -91,7 +92,7 @@ def test_incomplete_answer_needs_partial(fake: Callable[..., str], coverage: pb.
         assert pb.ListWorkersRequest.FromString(request).cluster
         return pb.ListWorkersResponse(workers=[{"worker_id": "w"}], coverage=coverage)
 
-    info = ServerInfo(features=["cluster-views"])
+    info = ServerInfo(features=[RELEASE])
     address = fake(GetServerInfo=lambda *_: info, ListFunctions=functions, ListWorkers=workers)
     with Client.sync(address) as client:
         for read in client.admin.functions, client.admin.workers:
@@ -100,10 +101,7 @@ def test_incomplete_answer_needs_partial(fake: Callable[..., str], coverage: pb.
             assert len(read(partial=True)) == 1
 
 
-async def test_old_balancer_and_fake_refuse(fake: Callable[..., str]) -> None:
-    async with Client(fake(GetServerInfo=lambda *_: ServerInfo(features=["keys"]))) as client:
-        with pytest.raises(NoVerdict, match="too old for counts and workers"):
-            await client.admin.workers()
+async def test_fake_refuses() -> None:
     with pytest.raises(NoVerdict, match=r"use reparto\.testing\.balancer"):
         await testing.FakeClient().admin.functions()
 

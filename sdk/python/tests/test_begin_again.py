@@ -8,8 +8,6 @@ import pytest
 from runs import Runs, error_of, runs_fixture
 
 from reparto import Context, State, Suspended, Worker, testing
-from reparto._steps.saves import Saves
-from reparto.v1 import worker_pb2 as pb
 
 __all__ = ["runs_fixture"]
 
@@ -100,13 +98,3 @@ def test_each_life_has_the_codec_of_its_function_and_its_own_time_to_live():
 
     with testing.FakeSyncClient(worker) as fake:
         assert fake.run(main, range(3)) == 3
-
-
-def test_open_saves_are_refused_by_name_after_a_change_to_an_older_balancer():
-    saves, sent = Saves(1), []
-    again = saves.add(pb.Save(begin_again={}), None, 1000)
-    several = saves.add(pb.Save(receive={"name": "a", "signals": ["b", "c"]}), None, 1000)
-    saves.repeat(sent.append, {"signals"})
-    assert '"begin-again"' in again.result(0).error.message
-    assert '"receive-any"' in several.result(0).error.message
-    assert not sent

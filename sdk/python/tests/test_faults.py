@@ -10,6 +10,7 @@ import pytest
 from conftest import PATIENCE, output, until
 
 from reparto import Client, Context, NoVerdict, TaskFateUnknown, Worker, WorkerError, testing
+from reparto._transport.release import RELEASE
 from reparto.v1 import task_pb2
 
 
@@ -113,7 +114,7 @@ async def test_goaway_moves_new_tasks_and_keeps_the_old():
         streams.append(context)
         if len(streams) > 1:
             moved.set()
-        yield task_pb2.SubmitStreamResponse(limits={}).SerializeToString()
+        yield task_pb2.SubmitStreamResponse(limits={"features": [RELEASE]}).SerializeToString()
         for frame in map(task_pb2.SubmitStreamRequest.FromString, frames):
             moved.wait(PATIENCE)
             outcomes = [{"number": task.number, "result": b"ok"} for task in frame.tasks]
@@ -287,7 +288,7 @@ async def test_404_of_a_proxy_is_final_only_for_a_call_that_has_never_worked(fak
 
     def stream(frames, context):
         route(context)
-        yield task_pb2.SubmitStreamResponse(limits={"max_in_flight": 10})
+        yield task_pb2.SubmitStreamResponse(limits={"max_in_flight": 10, "features": [RELEASE]})
         for frame in map(task_pb2.SubmitStreamRequest.FromString, frames):
             yield task_pb2.SubmitStreamResponse(
                 outcomes=[{"number": t.number} for t in frame.tasks]

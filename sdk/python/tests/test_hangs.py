@@ -12,6 +12,7 @@ from conftest import PATIENCE, refuse, until
 
 from reparto import Client, Code, NoVerdict, _time, testing
 from reparto._transport import channels as _channels
+from reparto._transport.release import RELEASE
 from reparto._worker import runner as _runner
 from reparto.v1 import task_pb2 as pb
 
@@ -113,7 +114,7 @@ async def test_default_timeout_outlasts_a_restart(fake, monkeypatch, call, chose
         return method
 
     def stream(frames):
-        yield pb.SubmitStreamResponse(limits={})
+        yield pb.SubmitStreamResponse(limits={"features": [RELEASE]})
         task = pb.SubmitStreamRequest.FromString(next(frames)).tasks[0]
         yield pb.SubmitStreamResponse(outcomes=[{"number": task.number}])
 

@@ -180,12 +180,6 @@ def test_record_is_sent_again_after_an_error():
     assert [entry.key for entry in records.decode(world.journal)][:2] == ["scharge", "srelease"]
 
 
-def test_older_balancer_gets_no_journal():
-    (world := Recorder()).knows_journals = False
-    world.play(saga([]))
-    assert not any(each.journal for each in world.saves + world.results)
-
-
 def test_many_retries_do_not_fill_the_journal():
     async def main(ctx: Context) -> None:
         try:

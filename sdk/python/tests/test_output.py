@@ -23,7 +23,7 @@ class Wire:
     def connect(self):
         self.frames.clear()
         self.pool.outputs.attach(self.frames.append, pb.Ack())
-        self.pool.answers.attach(self.frames.append, pb.Ack(acknowledges_results=True))
+        self.pool.answers.attach(self.frames.append, pb.Ack())
 
     def acknowledge(self, number):
         self.pool.outputs.acknowledge(pb.OutputAck(token=7, number=number))

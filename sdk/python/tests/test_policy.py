@@ -15,7 +15,7 @@ from reparto.v1 import worker_pb2 as pb
 def failure(error, attempt=1, **policy):
     worker = Worker()
     worker.task("f", **policy)(echo)
-    ctx = Context(pb.AssignTask(attempt=attempt, time_remaining_ms=10**12), 0, print)
+    ctx = Context(pb.AssignTask(counted_attempt=attempt, time_remaining_ms=10**12), 0, print)
     found = failure_of(error, ctx, worker._handlers["f"])
     return found.reason, found.retry, found.retry_after_ms
 

@@ -98,7 +98,7 @@ async def test_payload_above_the_limit_is_refused_if_the_balancer_ignores_it():
     await until(lambda: frames)
     failure = pb.WorkRequest.FromString(frames[0]).task_results[0].failure
     assert failure.reason == "PAYLOAD_TOO_LARGE_FOR_WORKER"
-    assert "update the balancer" in failure.message
+    assert "the worker accepts 1" in failure.message
 
 
 async def test_handler_that_outlives_its_attempt_is_logged_once(monkeypatch, caplog):

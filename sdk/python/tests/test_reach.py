@@ -11,12 +11,7 @@ from conftest import PATIENCE, refuse, until
 
 from reparto import Client, Function, NoVerdict, Step, Worker, testing
 from reparto._client import queries as _queries
-from reparto._proto.server_info_pb2 import ServerInfo
 from reparto.v1 import task_pb2 as pb
-
-
-def with_output(*_):
-    return ServerInfo(features=["output"])
 
 
 def threads_named(name):
@@ -56,7 +51,7 @@ async def test_gaps_reach_the_next_item_or_a_marker(fake):
         yield pb.ReadOutputResponse(position="2:4", items=items, skipped=2)
         yield pb.ReadOutputResponse(position="2:9", skipped=5, task={"task_id": "a"})
 
-    async with Client(fake(ReadOutput=read, GetServerInfo=with_output)) as client:
+    async with Client(fake(ReadOutput=read)) as client:
         items = [(i.kind, i.restarted, i.skipped) async for i in client.output("a")]
     assert items == [("data", True, 3), ("data", False, 0), ("marker", False, 5)]
     assert positions == ["", "2:0"]
@@ -81,34 +76,14 @@ async def test_output_without_follow_gives_up(tmp_path):
             await anext(client.output("a", follow=False))
 
 
-async def test_older_balancer_gets_no_option_that_it_would_ignore(fake):
-    methods = {"ListTasks": lambda *_: pb.ListTasksResponse(tasks=[{"task_id": "a"}])}
-    async with Client(fake(GetServerInfo=lambda *_: ServerInfo(), **methods)) as client:
-        assert (await anext(client.list(state="failed", function="f"))).id == "a"
-        for feature, call in [
-            ("task-filters", anext(client.list(reason="X"))),
-            ("task-order", anext(client.list(order="finished"))),
-            ("key-filter", client.delete_tasks(key="k")),
-            ("key-filter", client.failure_reasons(key="k")),
-            ("after", client.cancel_tasks(waiting=True)),
-            ("output", anext(client.output("a"))),
-            ("keep-paused", client.schedules.put("s", "f", every=1, keep_paused=True)),
-            ("keys", client.schedules.put("s", Step("f", key="k"), every=1)),
-            ("keys", client.run("f", key="k")),
-            ("keys", client.enqueue_many([Step("f", key="k")])),
-        ]:
-            with pytest.raises(NoVerdict, match=f'FEATURE_MISSING.*"{feature}"'):
-                await call
-
-
 async def test_run_is_one_call_and_falls_back_to_enqueue(fake):
     done = {"done": True, "task": {"result": b"x"}}
-    older = {
+    in_two = {
         "Enqueue": lambda *_: pb.EnqueueResponse(results=[{}]),
         "WaitTask": lambda *_: pb.WaitTaskResponse(**done),
     }
-    draining = {"RunTask": lambda _, context: refuse(context, "UNAVAILABLE", "DRAINING"), **older}
-    for methods in {"RunTask": lambda *_: pb.RunTaskResponse(**done)}, older, draining:
+    draining = {"RunTask": lambda _, context: refuse(context, "UNAVAILABLE", "DRAINING"), **in_two}
+    for methods in {"RunTask": lambda *_: pb.RunTaskResponse(**done)}, draining:
         async with Client(fake(**methods)) as client:
             assert await client.run("f") == b"x"
 

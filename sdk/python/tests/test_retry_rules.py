@@ -139,16 +139,13 @@ async def test_operator_keeps_the_key_of_a_step_unless_the_retry_is_from_a_name(
     assert [keys.index(key) for key in keys] == [0, 0, 0, 0, 4, 4, 6, 6] and len(keys[0]) == 32
 
 
-def test_key_needs_a_step_and_a_seed():
+def test_key_needs_a_step():
     async def main(ctx: Context) -> None:
         with pytest.raises(Fail, match="needs a step"):
             ctx.step_key()
         assert await ctx.step("thread", lambda: asyncio.to_thread(ctx.step_key))
-        ctx._assignment.key_seed = b""
-        await ctx.step("old", ctx.step_key)
 
-    with pytest.raises(Fail, match="step-keys"):
-        testing.call(main)
+    testing.call(main)
 
 
 async def test_deploy_and_probes_of_a_copy_repeat_no_step(app, effects):

@@ -6,7 +6,6 @@ import threading
 import pytest
 from conftest import PATIENCE, until_task
 from runs import error_of, runs_fixture
-from test_journal import Recorder
 
 from reparto import Context, Fail, Retry, RunningStep, StepTimeout, Worker, testing
 
@@ -57,19 +56,6 @@ async def test_long_pauses_are_sleeps_and_a_retry_gets_all_tries_again():
     await fake.drain()
     info = await fake.get("main", steps=True)
     assert [step.name for step in info.steps] == [*(f"charge~retry/{n}" for n in "1234"), "charge"]
-
-
-def test_without_a_journal_the_tries_of_one_pass_count():
-    charge, times = failing(tries := [], [KeyError()] * 9), []
-
-    async def main(ctx: Context) -> None:
-        with pytest.raises(KeyError):
-            await ctx.step("charge", charge, attempts=3, backoff="5s")
-        times.append(round(asyncio.get_running_loop().time()))
-
-    (world := Recorder()).knows_journals = False
-    world.play(main)
-    assert (tries, times, world.saves) == ([1, 2, 3], [15], [])
 
 
 async def test_timeout_cancels_the_function_but_not_the_handler(runs):

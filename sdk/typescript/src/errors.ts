@@ -33,7 +33,7 @@ export class TaskFailed extends Error {
   }
 }
 
-/** A proxy's message, or that of an old balancer, may quote a whole request. */
+/** A proxy's message may quote a whole request. */
 const LONGEST_MESSAGE = 2048;
 
 type Details = Partial<Pick<NoVerdict, "taskId" | "retryAfter" | "metadata" | "cause">>;
@@ -127,8 +127,7 @@ export function fromCall(thrown: unknown, taskId = ""): NoVerdict {
 
 /** Returns the advice to append to an error that a library has worded, or "". */
 function hintFor(message: string): string {
-  if (message === "HTTP 404")
-    return ": check that balancer is the gRPC port, or baseUrl the HTTP port; if so, update the balancer";
+  if (message === "HTTP 404") return ": check that balancer is the gRPC port, or baseUrl the HTTP port";
   if (message.startsWith("grpc: received message larger than max"))
     return ": to send a larger payload, raise the balancer's --max-payload";
   return "";

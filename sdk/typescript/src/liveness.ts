@@ -55,7 +55,7 @@ export class Patience {
 export interface Repeatable<T> {
   send(signal: AbortSignal): Promise<T>;
   /** Is awaited before each copy. If it throws, the copy is not sent. */
-  beforeCopy?(): Promise<void>;
+  beforeCopy?(signal: AbortSignal): Promise<void>;
   /** How long the answer may take beyond the patience. */
   extraMs?: number;
 }
@@ -80,7 +80,7 @@ export function hedge<T>(
       const { signal } = (copy = new Scope(original.signal));
       stopWaiting = patience.wait(request.extraMs ?? 0, () => void sendCopy());
       try {
-        await request.beforeCopy?.();
+        await request.beforeCopy?.(signal);
       } catch {
         return; // the original may still be answered
       }

@@ -2,6 +2,7 @@ import { Admin, defineFunction } from "@reparto/sdk/node";
 import { FakeClient } from "@reparto/sdk/testing";
 import { expect, onTestFinished, test } from "vitest";
 import { AdminService } from "../src/gen/reparto/v1/admin_pb.js";
+import { RELEASE } from "../src/release.js";
 import { fake } from "./fake.js";
 import { authFile, balancer, client, gate, logger, proxy, worker } from "./setup.js";
 
@@ -58,7 +59,7 @@ test.each([{ silentNodes: ["east"] }, { outdatedNodes: ["east"] }, { node: "east
   async (coverage) => {
     const { url } = await fake((router) =>
       router.service(AdminService, {
-        getServerInfo: () => ({ features: ["cluster-views"] }),
+        getServerInfo: () => ({ features: [RELEASE] }),
         listFunctions: ({ pageToken }) =>
           pageToken
             ? { functions: [{ name: "b" }], coverage }
@@ -73,11 +74,7 @@ test.each([{ silentNodes: ["east"] }, { outdatedNodes: ["east"] }, { node: "east
   },
 );
 
-test("an old balancer and the fake refuse", async () => {
-  const { url } = await fake((router) =>
-    router.service(AdminService, { getServerInfo: () => ({ features: ["keys"] }) }),
-  );
-  await expect(new Admin(client(url)).workers()).rejects.toMatchObject({ reason: "FEATURE_MISSING" });
+test("the fake refuses", async () => {
   const c = new FakeClient({ logger });
   onTestFinished(() => c.close());
   await expect(new Admin(c).functions()).rejects.toThrow("use startBalancer");

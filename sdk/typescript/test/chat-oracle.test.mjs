@@ -1,8 +1,6 @@
 // The real useChat in Chromium: a chat's task must give the page what a plain route of the AI SDK does.
 
-import { execFileSync } from "node:child_process";
-import { mkdtempSync, readFileSync, rmSync } from "node:fs";
-import { join, resolve } from "node:path";
+import { readFileSync } from "node:fs";
 import { TaskChatTransport } from "@reparto/sdk";
 import { childTool } from "@reparto/sdk/ai";
 import { buildSync } from "esbuild";
@@ -11,6 +9,7 @@ import { z } from "zod";
 import { workerToken } from "../examples/support/login.mjs";
 import { MOMENTS } from "./chat-script.mjs";
 import { Stage } from "./chat-stage.mjs";
+import { playBack } from "./recording.js";
 import { balancer, node, worker } from "./setup.js";
 
 const stage = new Stage();
@@ -377,68 +376,50 @@ test("the code of the guide to web pages runs", async () => {
   expect(await tab.title()).toBe("6");
 });
 
-describe("beside 0.6.0", () => {
-  const RELEASE = "f9339062";
-  let release;
-  beforeAll(async () => {
-    const path = mkdtempSync(resolve("node_modules/.release-"));
-    execFileSync("git", ["archive", "-o", join(path, "src.tar"), RELEASE, "src"]);
-    execFileSync("tar", ["-xf", "src.tar"], { cwd: path });
-    const stdin = {
-      contents: 'export * from "./src/node.ts"; export * from "./src/ai.ts";',
-      resolveDir: path,
-    };
-    const outfile = join(path, "sdk.mjs");
-    buildSync({ stdin, outfile, bundle: true, format: "esm", platform: "node", packages: "external" });
-    release = await import(outfile);
-    return () => rmSync(path, { recursive: true });
-  });
-  const oldHistory = (chat) => new release.TaskChatTransport(stage.alice, "chat").history(chat.id);
+describe("after 0.6.0", () => {
+  // What the reader of that release has made of its worker's output, without the unfinished reply.
+  const history = JSON.parse(readFileSync("test/testdata/chat-history-0.6.0.json", "utf8"));
 
   test("its chat is read as before, and goes on across the upgrade", async () => {
-    const fn = "chat.upgraded";
-    const old = stage.work(fn, release);
-    const chat = await stage.open({ ai: "ai", fn, ownLoop: true });
-    await chat.say("a tool that fails");
-    await chat.say("text around calls");
-    expect(await chat.messages()).toEqual(await oldHistory(chat));
-    await chat.begin("pay");
-    const id = await chat.question();
-    await expect.poll(async () => (await stage.alice.get(chat.id)).state).not.toBe("running");
-    await old.stop();
+    const [fn, id] = ["chat.upgraded", "upgraded"];
+    const chat = await stage.open({ ai: "ai", fn, id, ownLoop: true });
+    await stage.alice.enqueue(fn, "", { id });
+    for (const [i, text] of ["a tool that fails", "text around calls", "pay"].entries())
+      await stage.alice.send(id, "message", text, { id: `m${i}` });
+    await playBack("chat-0.6.0.json", stage.balancer.grpc, fn, workerToken);
+    expect((await chat.history()).slice(0, -1)).toEqual(history);
     stage.work(fn);
-    await stage.staff.answer(id, "yes");
+    await stage.staff.answer(await chat.question(), "yes");
+    await chat.reload();
+    await chat.shows("Done.");
     await chat.idle();
     await chat.say("next");
     const messages = await chat.messages();
     expect(linesOf(messages).slice(-3)).toEqual([
       "Wait.[tool-pay output-available][tool-find output-available]Done.",
       "next",
-      "Reply 7 to next.",
+      "Reply 2 to next.",
     ]);
-    expect([await chat.history(), await oldHistory(chat)]).toEqual([messages, messages]);
-    expect(chat.script.effects).toHaveLength(5);
+    expect(messages.slice(0, 5)).toEqual(history);
+    expect(await chat.history()).toEqual(messages);
+    expect(chat.script.effects).toEqual(["pay for customers/alice"]);
   });
 
-  test("its reader gets from today's worker what it got from its own, and a page no more secrets", async () => {
-    stage.work("chat.released", release);
-    const histories = [];
-    for (const fn of ["chat.released", "chat"]) {
-      const chat = await stage.open({ ai: "ai", fn, ownLoop: true });
-      for (const text of [
-        "reasoning, sources and a file",
-        "a tool that fails",
-        "invalid calls",
-        "long results in parallel",
-      ])
-        await chat.say(text);
-      await chat.begin("pay");
-      await stage.staff.answer(await chat.question(), "no");
-      await chat.idle();
-      // Today an input has the defaults of its schema.
-      histories.push(JSON.stringify(comparable(await oldHistory(chat))).replaceAll('{"n":0}', "{}"));
-      expect(JSON.stringify(await chat.messages())).not.toMatch(/Hm\.|out of stock|AAAA/);
-    }
-    expect(JSON.parse(histories[1])).toEqual(JSON.parse(histories[0]));
+  test("a loop of its manual gives a page no more secrets", async () => {
+    const chat = await stage.open({ ai: "ai", ownLoop: true });
+    for (const text of [
+      "reasoning, sources and a file",
+      "a tool that fails",
+      "invalid calls",
+      "long results in parallel",
+    ])
+      await chat.say(text);
+    await chat.begin("pay");
+    await stage.staff.answer(await chat.question(), "no");
+    await chat.idle();
+    expect(linesOf(await chat.messages()).at(-1)).toBe(
+      "Wait.[tool-pay output-denied][tool-find output-available]Done.",
+    );
+    expect(JSON.stringify(await chat.messages())).not.toMatch(/Hm\.|out of stock|AAAA/);
   });
 });

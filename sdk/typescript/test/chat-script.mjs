@@ -1,5 +1,6 @@
 // The agent of the chat's tests. The user's last text chooses the model's responses.
 
+import { runAgent } from "@reparto/sdk/ai";
 import { z } from "zod";
 import { calls, says, scriptedModel } from "./scripted-model.mjs";
 
@@ -149,7 +150,7 @@ export class Script {
 }
 
 /** Returns a handler with a loop of its own, as the manual of 0.6.0 shows it. */
-export function ownLoop(runAgent, agent) {
+export function ownLoop(agent) {
   return async (_, context) => {
     const messages = [];
     for (let turn = 0; ; turn++) {

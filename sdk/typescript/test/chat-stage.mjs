@@ -8,7 +8,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { json } from "node:stream/consumers";
 import { createClient, TaskChatTransport } from "@reparto/sdk";
-import { runAgent, runChat } from "@reparto/sdk/ai";
+import { runChat } from "@reparto/sdk/ai";
 import { Worker } from "@reparto/sdk/node";
 import { startBalancer } from "@reparto/sdk/testing";
 import * as ai6 from "ai";
@@ -70,9 +70,9 @@ export class Stage {
     return client;
   }
 
-  /** Starts a worker, by default of today's SDK. */
-  work(fn, sdk = { Worker, runAgent }) {
-    const worker = new sdk.Worker({
+  /** Starts a worker. */
+  work(fn) {
+    const worker = new Worker({
       balancer: this.balancer.grpc,
       token: workerToken,
       logger,
@@ -81,7 +81,7 @@ export class Stage {
     worker.task(fn, (task, context) => {
       const { script, config } = this.chats.get(task.id);
       const agent = script.agent(PACKAGES[config.ai], task.owner, config.settings);
-      if (config.ownLoop) return ownLoop(sdk.runAgent, agent)(task, context);
+      if (config.ownLoop) return ownLoop(agent)(task, context);
       const approvals = config.approveInPage ? "confirm" : "approve";
       return runChat(task, context, agent, { ui: config.ui, approvals });
     });

@@ -9,7 +9,9 @@ import { Code } from "@connectrpc/connect";
 import type { ClientOptions } from "@reparto/sdk/node";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { TaskService } from "../src/gen/reparto/v1/task_pb.js";
+import { AdminService } from "../src/gen/server_info_pb.js";
 import { frameOf, PREFIX_BYTES } from "../src/grpc/frames.js";
+import { RELEASE } from "../src/release.js";
 import { authFile, balancer, client, node } from "./setup.js";
 
 const { enqueue, enqueueStream } = TaskService.method;
@@ -36,6 +38,8 @@ async function serve({ open = confirm, spoil = confirm } = {}, options: ClientOp
     stream.respond({ ":status": 200, "content-type": "application/grpc" }, { waitForTrailers: true });
     stream.on("error", () => {}).on("end", () => stream.writableEnded || endWith(0)(stream));
     stream.on("data", (frame: Buffer) => {
+      if (headers[":path"]!.endsWith("/GetServerInfo"))
+        return void stream.write(frameOf(AdminService.method.getServerInfo.output, { features: [RELEASE] }));
       const [task] = fromBinary(enqueue.input, frame.subarray(PREFIX_BYTES)).tasks;
       if (task) seen.push({ id: task.taskId, fresh: task.freshId, streamed, token: headers.authorization });
       if (streamed && task?.function === "spoil") spoil(stream);

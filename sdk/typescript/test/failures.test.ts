@@ -12,7 +12,7 @@ async function thrower(options?: HandlerOptions) {
   worker.task("f", () => Promise.reject(next), options);
   async function failureOf(thrown: unknown, attempt = 1) {
     next = thrown;
-    return (await assign("f", { attempt }).result()).failure!;
+    return (await assign("f", { countedAttempt: attempt }).result()).failure!;
   }
   return { failureOf, warnings };
 }

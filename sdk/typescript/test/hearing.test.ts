@@ -45,14 +45,14 @@ test("a wait beside a step hears within a second", async () => {
   expect(await simulate(handler, { signalMs: 17_000 }).run()).toBe("17");
 });
 
-test("a branch gets its second although a balancer of 0.6.0 asks for the slot", async () => {
+test("a branch gets its second beside a receive", async () => {
   const effects = new Effects();
   const branched = async ({ receive, step }: TaskContext) => {
     const mailed = pause(900).then(() => step("mail", effects.of("mail")));
     mailed.catch(() => {});
     await receive("a", "m");
   };
-  await simulate(branched, { slotNeeded: true }).run();
+  await simulate(branched).run();
   expect(effects.done).toEqual(["mail"]);
 });
 
@@ -83,10 +83,7 @@ test("beginAgain returns the signal of a receive that is on its way, also withou
   expect([await run.run(), run.saves.at(-1)!.beginAgain!.undelivered]).toEqual(["second", ["unread"]]);
 });
 
-test("beginAgain fails the attempt if the balancer is too old, or refuses it", async () => {
+test("beginAgain fails the attempt if the balancer refuses it", async () => {
   const handler = ({ beginAgain }: TaskContext) => beginAgain();
-  const old = simulate(handler, { features: [] });
-  expect(await old.run()).toBe("failed: FEATURE_MISSING");
-  expect(old.outcomes[0]!.failure!.message).toContain('"begin-again"');
   expect(await simulate(handler, { refuses: () => "QUEUE_FULL" }).run()).toBe("failed: QUEUE_FULL");
 });

@@ -43,13 +43,13 @@ test("a function's defaults apply where a call has no option", async () => {
   expect(c.recorded.map((task) => `${task.priority} ${task.maxAttempts}`)).toEqual(["1 7", "4 7"]);
 });
 
-test("a snooze gives its task back with a time, and only an old balancer is worth a warning", async () => {
+test("a snooze gives its task back with a time, and is no error", async () => {
   const onError = vi.fn();
   const { worker, assign, warnings } = await scripted({ onError });
   worker.task("f", () => Promise.reject(new Snooze("30s")), { backoff: { initial: 5 } });
   const failure = { reason: "CANCELLED", retry: true, retryAfterMs: 30_000n, stack: "", errorType: "" };
   for (let i = 0; i < 2; i++) expect(await assign("f").result()).toMatchObject({ failure });
-  expect(warnings).toEqual([expect.stringContaining("too old for a snooze")]);
+  expect(warnings).toEqual([]);
   expect(onError).not.toHaveBeenCalled();
 });
 

@@ -54,12 +54,6 @@ test.each(["P\x01{}", "T\x02{}", "T\x01{", 'T\x01{"order":[1]}', 'T\x01{"at":1e1
   },
 );
 
-test("an older balancer gets no journal", async () => {
-  const run = simulate(decide(new Effects()), { journals: false });
-  expect(await run.run()).toBe("slow undefined");
-  expect([...run.saves, ...run.outcomes].filter(({ journal }) => journal)).toEqual([]);
-});
-
 test("a step does not begin if the record before it is refused", async () => {
   const fx = new Effects();
   const run = simulate(

@@ -1,20 +1,17 @@
-// The errors of fetch, axios, pg and the AI SDK, replayed by another process and by another release.
+// The errors of fetch, axios, pg and the AI SDK, replayed by another process and from the journals of 0.5.0.
 
-import { execFileSync, spawn } from "node:child_process";
+import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { chmodSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from "node:fs";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { tmpdir } from "node:os";
-import { join, resolve } from "node:path";
-import { buildSync } from "esbuild";
-import { beforeAll, expect, onTestFinished, test, vi } from "vitest";
+import { join } from "node:path";
+import { beforeAll, expect, test, vi } from "vitest";
+import { playBack } from "./recording.js";
 import { balancer, client, directory, node } from "./setup.js";
 
 const LIBRARIES = ["ai", "axios", "fetch", "pg", "response", "timeout"];
-const TODAY = "@reparto/sdk/node";
-/** The commit of 0.5.0, the first release with a journal. */
-const RELEASE = "c1290973";
 const NOBODY = 65534;
 
 let url: string;
@@ -52,32 +49,26 @@ beforeAll(async () => {
   };
 });
 
-/** Returns the path of the release's SDK, which finds its dependencies among ours. */
-function buildRelease(): string {
-  const path = mkdtempSync(resolve("node_modules/.release-"));
-  onTestFinished(() => rmSync(path, { recursive: true }));
-  execFileSync("git", ["archive", "-o", join(path, "src.tar"), RELEASE, "src"]);
-  execFileSync("tar", ["-xf", "src.tar"], { cwd: path });
-  const outfile = join(path, "node.mjs");
-  const entryPoints = [join(path, "src/node.ts")];
-  buildSync({ entryPoints, outfile, bundle: true, format: "esm", platform: "node", packages: "external" });
-  return outfile;
-}
-
-/** Begins each saga with one SDK, and ends it with another. Returns those that have charged again, and all data. */
-async function replay(first: string, second: string, deployed = "") {
-  const data = directory();
-  const { grpc } = await balancer(`--store=file:${data}`);
+/** Runs the sagas until they wait, in a process that is then killed. */
+async function begin(grpc: string): Promise<void> {
   const c = client(grpc);
-  const before = node("test/library-worker.mjs", first, grpc, url, postgres);
-  for (const id of LIBRARIES) await c.enqueue("saga", "", { id });
+  const before = node("test/library-worker.mjs", grpc, url, postgres);
   for (const id of LIBRARIES) {
     await expect.poll(async () => (await c.get(id)).state).not.toMatch(/queued|running/);
     expect(before.output()).toContain(`release ${id}`);
   }
   before.child.kill("SIGKILL");
   await before.ended;
-  const after = node("test/library-worker.mjs", second, grpc, url, postgres, deployed);
+}
+
+/** Ends the sagas that `first` has begun, after a deploy. Returns those that have charged again, and all data. */
+async function replay(first: (grpc: string) => Promise<void>) {
+  const data = directory();
+  const { grpc } = await balancer(`--store=file:${data}`);
+  const c = client(grpc);
+  for (const id of LIBRARIES) await c.enqueue("saga", "", { id });
+  await first(grpc);
+  const after = node("test/library-worker.mjs", grpc, url, postgres, "deployed");
   for (const id of LIBRARIES) await c.send(id, "go");
   for (const id of LIBRARIES) expect((await c.wait(id)).text()).toBe("released");
   after.child.kill("SIGKILL");
@@ -90,14 +81,11 @@ async function replay(first: string, second: string, deployed = "") {
 }
 
 test("after a deploy, each saga keeps its branch, and the store has no secret", async () => {
-  const { charged, stored } = await replay(TODAY, TODAY, "deployed");
+  const { charged, stored } = await replay(begin);
   expect([charged, stored.includes("t_pkey"), stored.includes("SECRET")]).toEqual([[], true, false]);
 });
 
 test("a journal of 0.5.0 is replayed, and only what its copies lack runs again", async () => {
-  expect((await replay(buildRelease(), TODAY, "deployed")).charged).toEqual(["ai", "axios", "response"]);
-});
-
-test("0.5.0 replays our journal, and repeats only steps whose classes it can't tell", async () => {
-  expect((await replay(TODAY, buildRelease())).charged).toEqual(["ai", "axios", "pg"]);
+  const { charged } = await replay((grpc) => playBack("libraries-0.5.0.json", grpc, "saga"));
+  expect(charged).toEqual(["ai", "axios", "response"]);
 });

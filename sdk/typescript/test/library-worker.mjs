@@ -1,13 +1,13 @@
-// node library-worker.mjs SDK BALANCER URL POSTGRES_DIRECTORY [deployed]
+// node library-worker.mjs BALANCER URL POSTGRES_DIRECTORY [deployed]
 // A worker whose sagas catch the errors of real libraries. It declares no class, and prints each effect.
 
 import { inspect } from "node:util";
+import { Worker } from "@reparto/sdk/node";
 import { APICallError, createGateway, generateText } from "ai";
 import axios, { AxiosError } from "axios";
 import pg from "pg";
 
-const [sdk, balancer, url, host, deployed] = process.argv.slice(2);
-const { Worker } = await import(sdk);
+const [balancer, url, host, deployed] = process.argv.slice(2);
 const request = { method: "POST", headers: { authorization: "SECRET" }, body: "SECRET" };
 
 /** Each has a function that fails, and the usual test of its error. */

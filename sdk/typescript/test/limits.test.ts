@@ -2,8 +2,6 @@ import { Limits, type FunctionLimits } from "@reparto/sdk/node";
 import { FakeClient } from "@reparto/sdk/testing";
 import { describe, expect, onTestFinished, test } from "vitest";
 import { FunctionLimitsSchema } from "../src/gen/reparto/v1/admin_pb.js";
-import { AdminService } from "../src/gen/server_info_pb.js";
-import { fake } from "./fake.js";
 import { balancer, client, logger } from "./setup.js";
 
 const rate = { count: 10, per: 60_000, burst: 2 };
@@ -54,24 +52,4 @@ test.each(["grpc", "http"] as const)("maxWait ends a call over %s, with a retry 
   await expect(new Limits(c).set("f", { balance: "leastconn" as "by-key" })).rejects.toThrow(
     "pass one of round-robin, least-busy, by-key",
   );
-});
-
-test("a balancer that would ignore a limit does not get it", async () => {
-  const { url } = await fake((router) =>
-    router.service(AdminService, { getServerInfo: () => ({ features: ["keys"] }) }),
-  );
-  const limits = new Limits(client(url));
-  const needs: Record<string, FunctionLimits> = {
-    "cluster-limits": { keyOrder: "strict" },
-    balancing: { maxWait: "6s" },
-    "debounce-max": { keyDebounceMax: "1s" },
-    "keep-first": { onLimit: "keep-first" },
-    "key-patterns": { keyRateFor: { a: null } },
-    "function-defaults": { defaultRetention: "1h" },
-  };
-  for (const [feature, set] of Object.entries(needs))
-    await expect(limits.set("f", set)).rejects.toMatchObject({
-      reason: "FEATURE_MISSING",
-      metadata: { feature },
-    });
 });

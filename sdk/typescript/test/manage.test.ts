@@ -3,12 +3,10 @@
 import { execFileSync } from "node:child_process";
 import { writeFileSync } from "node:fs";
 import { Code } from "@connectrpc/connect";
-import { createClient, Schedules, Worker, type NotAllEnqueued } from "@reparto/sdk/node";
+import { createClient, Worker, type NotAllEnqueued } from "@reparto/sdk/node";
 import { build } from "esbuild";
 import { describe, expect, onTestFinished, test, vi } from "vitest";
-import { ScheduleService } from "../src/gen/reparto/v1/schedule_pb.js";
 import { TaskService } from "../src/gen/reparto/v1/task_pb.js";
-import { AdminService } from "../src/gen/server_info_pb.js";
 import { fake } from "./fake.js";
 import { all, authFile, balancer, client, directory, echo, gate, logger, proxy, worker } from "./setup.js";
 
@@ -109,28 +107,6 @@ test("enqueueAll repeats only what was not stored, and names each task that foun
     ids.map((id) => [id, "NO_CONNECTION"]),
   );
   expect(ids).toHaveLength(1001);
-});
-
-test("a condition or an option that the balancer would ignore is refused unsent", async () => {
-  const sent = vi.fn(() => ({}));
-  const { url } = await fake((router) => {
-    router.service(AdminService, { getServerInfo: () => ({}) });
-    router.service(TaskService, { listTasks: sent, deleteTasks: sent, listFailureReasons: sent });
-    router.service(ScheduleService, { putSchedule: sent });
-  });
-  const c = client(url);
-  const schedules = new Schedules(c);
-  const calls = {
-    "task-filters": () => all(c.list({ metadata: { a: "b" } })),
-    "key-filter": () => c.deleteTasks({ key: "k" }),
-    after: () => c.failureReasons({ waiting: true }),
-    output: () => all(c.output("a")),
-    "keep-paused": () => schedules.put({ id: "s", task: { function: "f" } }, { keepPaused: true }),
-    keys: () => schedules.put({ id: "s", task: { function: "f", key: "k" } }),
-  };
-  for (const [feature, call] of Object.entries(calls))
-    await expect(call()).rejects.toMatchObject({ reason: "FEATURE_MISSING", metadata: { feature } });
-  expect(sent).not.toHaveBeenCalled();
 });
 
 test("without an address, the variables of the command line name the balancer, the token and TLS", async () => {

@@ -5,6 +5,7 @@ import type { AddressInfo, Socket } from "node:net";
 import { connectNodeAdapter } from "@connectrpc/connect-node";
 import { expect, onTestFinished, test } from "vitest";
 import { TaskService } from "../src/gen/reparto/v1/task_pb.js";
+import { RELEASE } from "../src/release.js";
 import { client } from "./setup.js";
 
 const balancer = connectNodeAdapter({
@@ -12,7 +13,7 @@ const balancer = connectNodeAdapter({
     router.service(TaskService, {
       enqueue: () => ({ results: [{}] }),
       async *submitStream(frames) {
-        yield { limits: { maxInFlight: 10 } };
+        yield { limits: { maxInFlight: 10, features: [RELEASE] } };
         for await (const { tasks } of frames) yield { outcomes: tasks.map(({ number }) => ({ number })) };
       },
       submit: () => ({}),

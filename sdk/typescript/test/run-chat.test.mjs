@@ -98,7 +98,7 @@ test("replays repeat nothing of replies that were stopped or approved", async ()
   const child = childTool("unserved", { inputSchema: z.object({}) });
   const b = await balancer();
   const c = client(b.http, "http");
-  const handlers = { chat: ownLoop(runAgent, script.agent(ai, "ada", { tools: { child } })) };
+  const handlers = { chat: ownLoop(script.agent(ai, "ada", { tools: { child } })) };
   let current = worker(b.grpc, handlers);
   const { page, transport } = pageOf(c);
   const open = async () => (await all(c.list({ parentId: "c" }))).filter(({ finishedAt }) => !finishedAt);

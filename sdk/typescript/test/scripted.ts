@@ -9,6 +9,7 @@ import {
   type WorkResponse,
 } from "../src/gen/reparto/v1/worker_pb.js";
 import { Outbox } from "../src/grpc/outbox.js";
+import { RELEASE } from "../src/release.js";
 import { fake } from "./fake.js";
 
 /** Returns a worker, and a balancer for it that the test plays: it shows frames, and withholds acknowledgements. */
@@ -31,7 +32,7 @@ export async function scripted(options: WorkerOptions = {}) {
       async *work(requests) {
         const close = () => outbox.close();
         read(requests).then(close, close);
-        yield { ack: { heartbeatIntervalMs: 600_000n } };
+        yield { ack: { heartbeatIntervalMs: 600_000n, features: [RELEASE] } };
         yield* outbox;
       },
     }),

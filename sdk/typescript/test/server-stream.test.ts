@@ -6,17 +6,22 @@ import type { AddressInfo } from "node:net";
 import { create, toBinary } from "@bufbuild/protobuf";
 import { expect, onTestFinished, test } from "vitest";
 import { ReadOutputResponseSchema } from "../src/gen/reparto/v1/task_pb.js";
+import { AdminService } from "../src/gen/server_info_pb.js";
+import { frameOf } from "../src/grpc/frames.js";
+import { RELEASE } from "../src/release.js";
 import { all, client } from "./setup.js";
 
 const GRPC = { ":status": 200, "content-type": "application/grpc" };
 
-/** Calls `answer` for each call, with their number so far. */
+/** Calls `answer` for each call but GetServerInfo, with their number so far. */
 async function serve(
   answer: (stream: ServerHttp2Stream, n: number, headers: IncomingHttpHeaders) => unknown,
 ) {
   let calls = 0;
   const server = createServer().on("stream", (stream: ServerHttp2Stream, headers: IncomingHttpHeaders) => {
-    answer(stream.on("error", () => {}).resume(), ++calls, headers);
+    stream.on("error", () => {}).resume();
+    if (!headers[":path"]!.endsWith("/GetServerInfo")) answer(stream, ++calls, headers);
+    else begin(stream).end(frameOf(AdminService.method.getServerInfo.output, { features: [RELEASE] }));
   });
   await once(server.listen(0, "127.0.0.1"), "listening");
   onTestFinished(() => void server.close());
@@ -66,7 +71,8 @@ test.each<[string, (stream: ServerHttp2Stream) => unknown]>([
     n === 1 ? spoil(stream) : begin(stream).end(frame(1, authorization)),
   );
   let tokens = 0;
-  expect(await texts(url, { token: () => `t${++tokens}` })).toEqual(["Bearer t2"]);
+  const read = await texts(url, { token: () => `t${++tokens}` });
+  expect(read).toEqual(["Bearer t4"]); // each of the two calls follows a GetServerInfo
 });
 
 test("leaving the loop cancels the call, also with unread responses", async () => {

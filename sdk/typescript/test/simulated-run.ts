@@ -1,7 +1,6 @@
 // One enqueued task on the real executor, with a small balancer that can interrupt it at each point.
 
 import { create } from "@bufbuild/protobuf";
-import { FEATURES } from "../src/fake/handlers.js";
 import { TaskState } from "../src/gen/reparto/v1/task_pb.js";
 import {
   AssignTaskSchema,
@@ -40,16 +39,11 @@ export interface Scenario extends HandlerOptions, Pick<WorkerOptions, "errors"> 
   signalMs?: number;
   /** For how long no worker looks after a wait has ended. Default: 0. */
   outage?(): number;
-  /** Other tasks wait for the slot. */
-  slotNeeded?: boolean;
-  /** Default: all. */
-  features?: string[];
   /** Is called before the task forgets its names. */
   onBeginAgain?(request: BeginAgain): void;
   latency?(): number;
   /** Each attempt reaches a worker that has just started. Default: true. */
   restarts?: boolean;
-  journals?: boolean;
   journal?: Uint8Array[];
   maxAttempts?: number;
   attemptTimeout?: number;
@@ -158,7 +152,7 @@ export class SimulatedRun {
 
   /** Resolves with nothing if the attempt was killed. */
   #attempt(): Promise<Outcome | undefined> {
-    const { kills, latency = () => 1, journals = true, features = FEATURES } = this.scenario;
+    const { kills, latency = () => 1 } = this.scenario;
     const worker = (this.#worker = (this.scenario.restarts === false && this.#worker) || this.#newWorker());
     const job = new Job(this.#assignment(), performance.now(), new Stragglers(worker.settings));
     return new Promise((resolve) => {
@@ -171,7 +165,7 @@ export class SimulatedRun {
       };
       let applied: Promise<unknown> = Promise.resolve();
       const host: Host = {
-        limits: { payload: 1 << 20, minBlob: Infinity, saves: true, journals, features },
+        limits: { payload: 1 << 20, minBlob: Infinity },
         sinkOf: () => ({
           emit: async () => {},
           log() {},
@@ -235,9 +229,7 @@ export class SimulatedRun {
     this.saves.push(request);
     const reason = this.#append(journal) ? this.scenario.refuses?.(request) : "JOURNAL_FULL";
     if (reason) return create(SavedSchema, { error: { reason, retryAfterMs: 1n } });
-    const { slotNeeded } = this.scenario;
-    if (poll)
-      return create(SavedSchema, { endUs: poll.map((each) => momentOf(this.#endOf(each))), slotNeeded });
+    if (poll) return create(SavedSchema, { endUs: poll.map((each) => momentOf(this.#endOf(each))) });
     if (beginAgain) this.#beginAgain(beginAgain);
     if (receive) return this.#receive(receive);
     for (const step of steps) {
@@ -251,7 +243,6 @@ export class SimulatedRun {
     return create(SavedSchema, {
       children: children.map(({ name }) => ({ taskId: name })),
       ready,
-      slotNeeded,
       inputs: ready ? wait.children.map((name) => this.#inputOf(name)) : [],
     });
   }

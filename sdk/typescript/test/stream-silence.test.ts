@@ -13,7 +13,8 @@ test("a slow loop is no silence, but 45 s without a response are", async () => {
     yield* [1, 2];
     await abortable(new Promise(() => {}), signal);
   }
-  const caller = { closed: new AbortController().signal } as Caller;
+  const release = { require: () => Promise.resolve() };
+  const caller = { closed: new AbortController().signal, release } as Caller;
   const responses = responsesOf(caller, new Patience(async () => true), twoResponses)[Symbol.asyncIterator]();
   await responses.next();
   await vi.advanceTimersByTimeAsync(100_000);

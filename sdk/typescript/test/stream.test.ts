@@ -193,14 +193,11 @@ test("a proxy without a balancer does not get the task", async () => {
   expect((await client(url).stream("f", "").result()).text()).toBe("4");
 });
 
-test("by HTTP, a 404 is FEATURE_MISSING only if a balancer answers other calls", async () => {
+test("by HTTP, a 404 says which port to use", async () => {
   const b = await balancer();
-  const hiding = (path: string) => {
-    const hidden: typeof fetch = (url, init) => fetch((url as string).replace(path, "/no/such"), init);
-    return createHttpClient({ baseUrl: b.http, fetch: hidden, logger }).stream("f", "").result();
-  };
-  await expect(hiding("/StreamCall")).rejects.toMatchObject({ reason: "FEATURE_MISSING" });
-  await expect(hiding("/reparto.v1")).rejects.toThrow("baseUrl the HTTP port");
+  const hidden: typeof fetch = (url, init) => fetch((url as string).replace("/reparto.v1", "/no/such"), init);
+  const c = createHttpClient({ baseUrl: b.http, fetch: hidden, logger });
+  await expect(c.stream("f", "").result()).rejects.toThrow("baseUrl the HTTP port");
 });
 
 test("the span, beforeSend and the options reach the handler", async () => {

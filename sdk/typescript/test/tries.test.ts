@@ -40,11 +40,14 @@ describe("a step with attempts", () => {
     expect([await run.run(), attempts, run.passes]).toEqual(["failed: HANDLER_ERROR", [1, 2, 3, 4], 4]);
   });
 
-  test("pauses in its slot if the balancer keeps no journal", async () => {
+  test("pauses in its slot if the journal is full", async () => {
     const fx = new Effects();
     const fail = fx.of("a", () => new Error("down"), Infinity);
-    const run = simulate(({ step }) => step("a", fail, { attempts: 3, backoff: "2s" }), { journals: false });
-    expect([await run.run(), fx.done.length, run.slotMs]).toEqual(["failed: HANDLER_ERROR", 3, 6000]);
+    const run = simulate(({ step }) => step("a", fail, { attempts: 3, backoff: "2s" }), {
+      refuses: ({ journal }) => (journal?.length ? "JOURNAL_FULL" : undefined),
+    });
+    expect([await run.run(), fx.done.length, run.passes]).toEqual(["failed: HANDLER_ERROR", 3, 1]);
+    expect(run.slotMs).toBeCloseTo(6000, -1);
   });
 
   test.each<[string, unknown, TryOptions["retryOn"], number]>([

@@ -11,11 +11,10 @@ from typing import Any, TypeVar
 from google.protobuf.message import Message
 
 from .. import _codecs
-from .._errors import Code, NoVerdict
+from .._errors import NoVerdict
 from .._switches import is_on
 from .._threads import post
 from .._time import ConnectTimeout, backoff, milliseconds
-from .._transport import features as _features
 from .._transport import following as _following
 from .._transport import status as _status
 from .._transport import store_refusals as _store_refusals
@@ -110,19 +109,17 @@ class Connection:
         if has_options:
             async with self._storing.in_order(task):
                 await self._attach(task, payload)
-                await self.enqueuer.enqueue(task, _features.needed_by(task))
+                await self.enqueuer.enqueue(task)
         else:
             await self._attach(task, payload)
-            await self.enqueuer.enqueue(task, ("blobs",) if task.payload_ref else ())
+            await self.enqueuer.enqueue(task)
         return task.task_id
 
     async def enqueue_graph(self, graph: Graph) -> str:
         """Store the tasks in order, and return the ID of the last."""
         for task, payload in graph:
             await self._attach(task, payload)
-        # Each needs the features of all, so that a balancer that is too old stores none.
-        needs = tuple({feature for task, _ in graph for feature in _features.needed_by(task)})
-        await self.enqueuer.enqueue_in_order([task for task, _ in graph], needs)
+        await self.enqueuer.enqueue_in_order([task for task, _ in graph])
         return graph[-1][0].task_id
 
     async def enqueue_each(self, tasks: Graph) -> list[NoVerdict | None]:
@@ -154,12 +151,11 @@ class Connection:
                 if error.reason == "KEY_IN_USE":
                     task.task_id = error.metadata["first_task_id"]
                     return pb.RunTaskResponse()
-                too_old = error.reason == "FEATURE_MISSING" and "method" in error.metadata
-                if not (too_old or is_temporary(error) or error.reason in _SECOND_TRY):
+                if not (is_temporary(error) or error.reason in _SECOND_TRY):
                     raise _status.for_task(error, task.task_id) from None
                 self.unary.connect_timeout.note(error.reason)
                 task.fresh_id, doubtful = False, _status.may_have_arrived(error)
-        await self.enqueuer.enqueue(task, _features.needed_by(task), doubtful, awaited=True)
+        await self.enqueuer.enqueue(task, doubtful, awaited=True)
         return pb.RunTaskResponse()
 
     async def call(self, method: str, request: Message, response: type[M]) -> M:
@@ -182,8 +178,7 @@ class Connection:
                     task.payload_ref = await self._blobs.upload(source, request)
                     return
             except NoVerdict as error:
-                no_store = error.reason == "NO_BLOBS" or error.code == Code.UNIMPLEMENTED
-                if not no_store or source.size > IN_MEMORY:
+                if error.reason != "NO_BLOBS" or source.size > IN_MEMORY:
                     raise
             task.payload = await self._blobs.read(source)
 
@@ -203,17 +198,11 @@ class Connection:
         """Call Submit until there is an outcome, or the timeout or connect timeout has passed."""
         waits, patience, now = backoff(2), self.unary.connect_timeout, time.monotonic()
         deadline = now + (task.timeout.ToMilliseconds() / 1000 or math.inf)
-        since, needs = now, _features.needed_by(task)
+        since = now
         while True:
-            began, limit = time.monotonic(), None
-            if deadline != math.inf:
-                left = max(0.001, deadline - began)
-                task.timeout.FromMilliseconds(milliseconds(left))
-                limit = left + (_JOIN_SECONDS if task.payload_ref else EXPIRY_GRACE)
+            began = time.monotonic()
             try:
-                return await self.unary.once(
-                    "TaskService/Submit", task, pb.SubmitResponse, limit, needs=needs
-                )
+                return await self._try_submit(task, deadline)
             except NoVerdict as error:
                 now, arrived = time.monotonic(), _status.may_have_arrived(error)
                 moves = _status.may_move(error, idempotent)
@@ -229,6 +218,15 @@ class Connection:
                 if now + wait > min(patience.end(since), deadline):
                     raise _status.no_connection(self.unary.endpoint.address, error)
             await asyncio.sleep(wait)
+
+    async def _try_submit(self, task: pb.SubmitRequest, deadline: float) -> pb.SubmitResponse:
+        limit = None
+        if deadline != math.inf:
+            await self.unary.check_release(max(0.001, deadline - time.monotonic()))
+            left = max(0.001, deadline - time.monotonic())
+            task.timeout.FromMilliseconds(milliseconds(left))
+            limit = left + (_JOIN_SECONDS if task.payload_ref else EXPIRY_GRACE)
+        return await self.unary.once("TaskService/Submit", task, pb.SubmitResponse, limit)
 
     async def wait(self, task_id: str, returns: Any) -> Any:
         task = await self._waits.finished(task_id)

@@ -12,7 +12,6 @@ import grpc
 from .._errors import Code, NoVerdict
 from .._threads import resolve
 from .._time import backoff
-from .._transport import features as _features
 from .._transport import status as _status
 from .._transport import store_refusals as _store_refusals
 from .._transport.unary import ANSWER_TIMEOUT, Unary, is_temporary
@@ -41,7 +40,6 @@ class _Entry:
     task: pb.EnqueueTask
     stored: asyncio.Future[None]
     since: float
-    needs: tuple[str, ...]  # features
     may_be_stored: bool = False  # by a request whose answer was lost
     awaited: bool = False  # the caller gets its outcome, and so needs no warning
     store_failed: bool = False  # a write that has failed may yet take effect
@@ -76,19 +74,14 @@ class Enqueuer:
         self._answered_at = 0.0
 
     async def enqueue(
-        self,
-        task: pb.EnqueueTask,
-        needs: tuple[str, ...],
-        may_be_stored: bool = False,
-        *,
-        awaited: bool = False,
+        self, task: pb.EnqueueTask, may_be_stored: bool = False, *, awaited: bool = False
     ) -> None:
         """Return when the task is stored. It must have an ID, so that it can be sent again.
 
         One that `may_be_stored` may be running, so the connect timeout does not apply to it.
         """
         since = math.inf if may_be_stored else time.monotonic()
-        entry = _Entry(task, asyncio.Future(), since, needs, may_be_stored, awaited)
+        entry = _Entry(task, asyncio.Future(), since, may_be_stored, awaited)
         if task.function not in self._apart:
             entry.shared = True
             await self._join(entry)
@@ -104,7 +97,7 @@ class Enqueuer:
 
     async def resume(self, task: pb.EnqueueTask, first: FirstTry) -> None:
         """Continue as `enqueue` would after that try."""
-        entry = _Entry(task, asyncio.Future(), first.began, _features.needed_by(task))
+        entry = _Entry(task, asyncio.Future(), first.began)
         entry.first = first.outcome
         if first.outcome is None:
             task.fresh_id, entry.may_be_stored = False, True
@@ -129,10 +122,10 @@ class Enqueuer:
                 entry.stored.get_loop().call_soon(self._drop_abandoned)
             raise
 
-    async def enqueue_in_order(self, tasks: list[pb.EnqueueTask], needs: tuple[str, ...]) -> None:
+    async def enqueue_in_order(self, tasks: list[pb.EnqueueTask]) -> None:
         """Send one request after another. Raise the first refusal; later requests are not sent."""
         now = time.monotonic()
-        waiting = deque(_Entry(task, asyncio.Future(), now, needs) for task in tasks)
+        waiting = deque(_Entry(task, asyncio.Future(), now) for task in tasks)
         while batch := _take(waiting):
             try:
                 await self._send(batch)
@@ -144,7 +137,7 @@ class Enqueuer:
     async def enqueue_each(self, tasks: list[pb.EnqueueTask]) -> list[NoVerdict | None]:
         """Send one request after another, and return the refusal of each task."""
         now = time.monotonic()
-        entries = [_Entry(t, asyncio.Future(), now, _features.needed_by(t)) for t in tasks]
+        entries = [_Entry(t, asyncio.Future(), now) for t in tasks]
         waiting = deque(entries)
         while batch := _take(waiting):
             await self._send(batch)
@@ -232,10 +225,6 @@ class Enqueuer:
         except NoVerdict as error:
             if is_temporary(error) or error.reason == _store_refusals.REASON:
                 return error
-            if affected := [each for each in batch if error.metadata.get("feature") in each.needs]:
-                for entry in affected:
-                    entry.fail(error)
-                return None  # the others are sent next
             if error.code == Code.RESOURCE_EXHAUSTED and not error.reason and len(batch) > 1:
                 await self._send(batch[: len(batch) // 2])  # the message was too large
                 return None
@@ -268,7 +257,6 @@ class Enqueuer:
         if first is not None:
             raise self._unary.channels.error_of(first, PATH)
         request = pb.EnqueueRequest(tasks=[entry.task for entry in batch], shared=batch[0].shared)
-        needs = {feature for entry in batch for feature in entry.needs}
 
         def before_copy() -> None:
             for entry, task in zip(batch, request.tasks):
@@ -276,9 +264,7 @@ class Enqueuer:
                 entry.may_be_stored = True
 
         method, response = "TaskService/Enqueue", pb.EnqueueResponse
-        return await self._unary.once(
-            method, request, response, needs=needs, before_copy=before_copy
-        )
+        return await self._unary.once(method, request, response, before_copy=before_copy)
 
 
 def _take(waiting: deque[_Entry]) -> list[_Entry]:

@@ -23,15 +23,13 @@ _BUSY_TASKS, _BUSY_WAIT = 8, 0.01
 _BATCH_TASKS = 1000
 _BATCH_BYTES = 1 << 20
 
-#: Makes a request that needs these features. It returns a try for each task, or no tries if no task
-#: can have been stored.
-Send = Callable[[pb.EnqueueRequest, set[str]], list[FirstTry | None]]
+#: Makes a request. It returns a try for each task, or no tries if no task can have been stored.
+Send = Callable[[pb.EnqueueRequest], list[FirstTry | None]]
 
 
 @dataclass(slots=True, eq=False)
 class _Call:
     task: pb.EnqueueTask
-    needs: tuple[str, ...]  # features
     first: FirstTry | None = None  # None: the task is surely not stored
     left: bool = False  # its caller no longer waits, so it must not be sent
 
@@ -67,9 +65,9 @@ class Lane:
         self._lock = threading.RLock()  # guards the batches; never held during a wait
         self._latest: deque[_Batch] = deque(maxlen=_REQUESTS)
 
-    def enqueue(self, task: pb.EnqueueTask, needs: tuple[str, ...], send: Send) -> FirstTry | None:
+    def enqueue(self, task: pb.EnqueueTask, send: Send) -> FirstTry | None:
         """Make one try. Return None if the task is surely not stored."""
-        call, size = _Call(task, needs), task.ByteSize()
+        call, size = _Call(task), task.ByteSize()
         own = None
         try:
             with self._lock:
@@ -103,7 +101,7 @@ class Lane:
             request = pb.EnqueueRequest(tasks=[call.task for call in calls])
             for call in calls:
                 call.first = unanswered  # it stays so if this thread is interrupted
-        tries = send(request, {feature for call in calls for feature in call.needs})
+        tries = send(request)
         for i, call in enumerate(calls):
             call.first = tries[i] if tries else None
 

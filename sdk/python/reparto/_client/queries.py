@@ -196,7 +196,7 @@ class _Queries(_Base):
         )
         if repair.keep_failures and not from_name:
             raise ValueError("keep_failures needs from_name: a plain retry keeps them anyway")
-        if repair.keep_failures or repair.dry_run:  # an older balancer lacks this call
+        if repair.keep_failures or repair.dry_run:
             repaired = await call("TaskService/RepairTask", repair, pb.RepairTaskResponse)
             return retried_info_of(repaired.retry)
         return retried_info_of(await call("TaskService/RetryTask", request, pb.RetryTaskResponse))

@@ -59,7 +59,7 @@ class BulkResult:
 class FailureGroup:
     """The FAILED tasks of one function with one reason and type of error, and the latest of them.
 
-    `error_type` is "-" for failures without a type, and empty from a balancer before 0.4.0.
+    `error_type` is "-" for failures without a type.
     """
 
     function: str
@@ -86,7 +86,7 @@ class Explanation:
     Attributes:
         text: One sentence, for people.
         workers, slots, free_slots, stuck_slots: Of the connected workers that offer the function.
-        workers_without_inputs: Further workers, which are too old for a task with dependencies.
+        workers_without_inputs: Further workers, which can't take a task with dependencies.
         paused: The function is paused.
         limited: The task waits for a limit of its function or its key.
         position: About how many tasks are ahead, up to 10,000.

@@ -11,7 +11,7 @@ from .._time import backoff, milliseconds
 from .._transport import following as _following
 from .._transport import status as _status
 from .._transport.channels import HEALTH, HEALTHY_FOR, PATIENCE
-from .._transport.unary import Unary
+from .._transport.unary import ANSWER_TIMEOUT, Unary
 from ..v1 import task_pb2 as pb
 from .info import failure_in
 from .stream_reading import Deliver
@@ -41,10 +41,9 @@ class StreamCalls:
             began = time.monotonic()
             try:
                 await self._find_balancer()
+                await self._unary.check_release(_time_to_answer(deadline))
                 return await self._try(request, deadline, count)
             except NoVerdict as error:
-                if error.reason == "UNKNOWN_METHOD":  # it has looked for a worker's method too
-                    raise _status.missing_call(self._unary.endpoint.address, _PATH) from None
                 if _status.is_break(error) or error.reason == "DRAINING":
                     self._answered_until = 0.0
                 now = time.monotonic()
@@ -91,6 +90,10 @@ class StreamCalls:
                     result: bytes = response.outcome.result
                     return result
         raise _status.broken("the stream has ended without an outcome")
+
+
+def _time_to_answer(deadline: float) -> float:
+    return min(ANSWER_TIMEOUT, max(0.001, deadline - time.monotonic()))
 
 
 def _limits(sent: int, deadline: float) -> Iterator[float]:

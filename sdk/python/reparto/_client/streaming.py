@@ -101,7 +101,7 @@ class _Streaming(_Base):
         Raises:
             TaskFailed, TaskFateUnknown: In the loop, as in `submit`.
             NoVerdict: Likewise. The reason is STREAM_BROKEN if the connection broke after a piece
-                or pieces are missing, and FEATURE_MISSING if the balancer is too old.
+                or pieces are missing.
         """
         _keywords.check(options, SubmitOptions.__annotations__, ("payload", "returns"))
         target = target_of(function)

@@ -12,8 +12,8 @@ from typing import Iterator
 
 from .._errors import Code, NoVerdict
 from .._time import ConnectTimeout, backoff, milliseconds
-from .._transport import features as _features
 from .._transport import lookup as _lookup
+from .._transport import release as _release
 from .._transport import status as _status
 from .._transport import wire as _wire
 from .._transport.channels import Channels, patiences
@@ -223,7 +223,6 @@ class Session:
         self._max_payload = self._max_message = sys.maxsize
         self._interval = 0.0
         self._answers_pings = False
-        self._lacks_keys = False
         self._heard_after = 0  # the number of the last task that was sent before the last frame
         self.stream = Stream(
             owner.endpoint,
@@ -241,8 +240,6 @@ class Session:
             call.fail(_too_large("payload", len(call.payload), self._max_payload))
         elif len(frame) > self._max_message:
             call.fail(_too_large("task", len(frame), self._max_message))
-        elif self._lacks_keys and pb.StreamTask.FromString(call.fields).key:
-            call.fail(_features.missing(self._owner.endpoint.address, "keys"))
         else:
             call.number, call.frame = number, frame
             self.calls[number] = call
@@ -332,6 +329,9 @@ class Session:
         if not self.capacity:
             if not frame.HasField("limits"):
                 raise ValueError("the first frame has no limits")
+            if refusal := _release.refusal(self._owner.endpoint.address, frame.limits.features):
+                self.stream.fail(refusal)
+                return
             self._begin(frame.limits)
         for outcome in frame.outcomes[:]:  # a slice is faster to iterate
             call = self.calls.pop(outcome.number, None)
@@ -357,7 +357,6 @@ class Session:
             max_items=limits.max_frame_tasks, max_bytes=self._max_message, idle=self._interval
         )
         self.server_id, self._answers_pings = limits.server_id, limits.answers_heartbeats
-        self._lacks_keys = "keys" not in _features.of_stream(limits)
         self._owner.channels.worked.add(_PATH)
         self._owner.opened(self)
 

@@ -3,7 +3,6 @@
 import asyncio
 import re
 
-from .._transport import features as _features
 from .._transport import status as _status
 from .._transport.unary import Unary
 from ..v1 import task_pb2 as pb
@@ -36,13 +35,11 @@ class Waits:
         def before_copy() -> None:
             request.task.fresh_id = False
 
-        method, needs = "TaskService/RunTask", _features.needed_by(task)
+        method, response = "TaskService/RunTask", pb.RunTaskResponse
         self._asking += 1
         try:
             async with self._places:
-                return await self._unary.once(
-                    method, request, pb.RunTaskResponse, needs=needs, before_copy=before_copy
-                )
+                return await self._unary.once(method, request, response, before_copy=before_copy)
         finally:
             self._asking -= 1
 

@@ -169,6 +169,7 @@ class Watches:
     async def _follow(self, watch: _Watch, patience: float) -> NoVerdict:
         """Run one stream, and return why it has ended."""
         channels, watch.heard_at = self._unary.channels, 0.0
+        await self._unary.check_release()
         request = pb.WatchTasksRequest(task_ids=watch.ids).SerializeToString()
         ended: asyncio.Future[grpc.RpcError | None] = self._loop.create_future()
         with channels.use() as channel:

@@ -6,7 +6,7 @@ import asyncio
 import contextlib
 import contextvars
 import time
-from collections.abc import Collection, Sequence
+from collections.abc import Sequence
 from concurrent.futures import Future
 from typing import Any, cast
 
@@ -15,7 +15,6 @@ from .._client.client import Client
 from .._client.outgoing import ClientMiddleware
 from .._client.sync import SyncClient
 from .._client.transport import Transport
-from .._steps.host import FEATURES
 from .._steps.saves import Answer, answered
 from .._worker import capture as _capture
 from .._worker.answers import Answers, too_large
@@ -56,8 +55,7 @@ class LentClients(HandlerClients):
 class Attempt:
     """Begins at once, in an asyncio task of its own: a caller that leaves does not cancel it."""
 
-    knows_saves = knows_journals = skips_pauses = True
-    features: Collection[str] = FEATURES
+    skips_pauses = True
 
     def __init__(self, tasks: Tasks, record: Record, worker: Worker, transport: Transport) -> None:
         self._tasks, self._record, self._settings = tasks, record, worker._settings

@@ -9,12 +9,11 @@ import contextvars
 import threading
 import time
 from collections import Counter
-from collections.abc import Awaitable, Callable, Collection, Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from typing import NamedTuple
 
 from .._steps.blocking import done_within, either, promise
 from .._steps.checkpoints import COUNTS_TWICE
-from .._steps.host import FEATURES
 from .._steps.records import Kind
 from .._steps.saves import Answer, answered
 from .._steps.waits import name_of
@@ -89,8 +88,7 @@ class Trace:
 class Rehearsal(Trace):
     """Also the `Sink` of its pass. `expected` are the calls after which it may stop, if known."""
 
-    is_rehearsal = knows_saves = knows_journals = skips_pauses = True
-    features: Collection[str] = FEATURES
+    is_rehearsal = skips_pauses = True
 
     def __init__(self, real: Trace, expected: Sequence[Made] | None) -> None:
         super().__init__()

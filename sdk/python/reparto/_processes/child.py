@@ -162,16 +162,10 @@ class _Child:
                 post(self._loop, self._pool.cancel, *message[1:])
         os.killpg(0, signal.SIGKILL)  # the parent has died
 
-    def _begin(
-        self,
-        encoded: bytes,
-        received: float,
-        sizes: tuple[int, int, int, bool],
-        knows: tuple[bool, bool, list[str]],
-    ) -> None:
+    def _begin(self, encoded: bytes, received: float, sizes: tuple[int, int, int]) -> None:
         answers, task = self._pool.answers, pb.AssignTask.FromString(encoded)
-        answers.max_result, answers.max_message, answers.min_blob, answers.snoozes = sizes
-        self._outputs.begin(task.token, knows)
+        answers.max_result, answers.max_message, answers.min_blob = sizes
+        self._outputs.begin(task.token)
         self._pool.add([task], received)
         if task.takes_saves:
             self._loop.call_later(_STEP_PERIOD, self._watch_steps, task.token)

@@ -101,10 +101,8 @@ class Process:
         self.tasks += 1
         self._ctx, self._answer = ctx, self._loop.create_future()
         ctx._interruptible, ctx._on_cancel = False, self._cancel
-        sizes = limits.max_result, limits.max_message, limits.min_blob, limits.snoozes
-        assert ctx._sink
-        knows = ctx._sink.knows_saves, ctx._sink.knows_journals, list(ctx._sink.features)
-        self._pipe.send(("task", ctx._assignment.SerializeToString(), ctx._received, sizes, knows))
+        sizes = limits.max_result, limits.max_message, limits.min_blob
+        self._pipe.send(("task", ctx._assignment.SerializeToString(), ctx._received, sizes))
         if self._max_memory:
             self._loop.call_later(_MEMORY_PERIOD, self._watch_memory, self.tasks)
         try:

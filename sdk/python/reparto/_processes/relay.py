@@ -36,12 +36,11 @@ class RelayedOutputs(Outputs):
         self._saves = Saves(0)
         self._running_step: pb.RunningStep | None = None  # as last sent
 
-    def begin(self, token: int, knows: tuple[bool, bool, list[str]]) -> None:
+    def begin(self, token: int) -> None:
         with self._lock:
             self._token, self._progress_due = token, 0.0
             self._saves = Saves(token)
             self._has_dropped = False
-            self.knows_saves, self.knows_journals, self.features = knows
             self._running_step = None
 
     def contact(self, ctx: Context) -> Answer:

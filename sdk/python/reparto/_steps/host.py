@@ -1,23 +1,17 @@
 """What the steps of an attempt need from the worker or the fake that runs it."""
 
 import logging
-from collections.abc import Callable, Collection
+from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Protocol
 
-from .._text import quote
 from .._tracing import Tracing
 from .._worker.retry_policy import RetryPolicy
 from ..v1 import worker_pb2 as pb
 from .branches import Branches
-from .saves import Answer, refusal, too_old_for
+from .saves import Answer
 
 log = logging.getLogger("reparto")
-
-#: All that `Ack.features` may have for this SDK.
-FEATURES = frozenset(
-    {"signals", "clean-up", "omit-result", "receive-any", "wait-order", "begin-again", "unique"}
-)
 
 _warned: set[tuple[str, str]] = set()  # functions, with the kinds of their flaws
 
@@ -51,9 +45,7 @@ class Host:
     send: Callable[[pb.Save], Answer]
     #: See `Sink.contact`.
     contact: Callable[[], Answer | None]
-    knows_journals: bool
     #: See `Sink`.
-    features: Collection[str]
     skips_pauses: bool
     #: The asyncio task of the handler, if it has one.
     main: object
@@ -64,11 +56,6 @@ class Host:
     remaining: Callable[[], float]
     tracing: Tracing | None
     observer: Observer | None
-
-    def require(self, name: str, feature: str, what: str) -> None:
-        """Raise Fail unless the balancer has a feature that the call with this name needs."""
-        if feature not in self.features:
-            raise refusal(f"can't save {quote(name)}", too_old_for(what, feature))
 
     def note_flaw(self, kind: str, message: str) -> None:
         """Report a mistake in the handler: it fails a fake's check, and is a warning elsewhere."""

@@ -114,7 +114,7 @@ class Inbox:
 
         async def work() -> None:
             if name not in self._taken:
-                await self._begin(call)
+                await self._course.begin(call)
                 await self._take(pb.Receive(name=name, close_inbox=True))
 
         def prepare() -> None:
@@ -142,7 +142,7 @@ class Inbox:
             request.or_none = call.limit.sleep_name in self._waits.slept
         scope = self._course.scope_of(call)
         scope.compete(call, race_of(call, wait))
-        await self._begin(call)
+        await self._course.begin(call)
         while True:
             if await scope.turn(call) or request.or_none:
                 if not call.outer:  # a step may outlast its handler
@@ -151,10 +151,6 @@ class Inbox:
                     return
                 scope.give_back(call)
             request.or_none = not await self._waits.until(call, wait)
-
-    async def _begin(self, call: Call) -> None:
-        self._host.require(call.name, "signals", "signals")
-        await self._course.begin(call)
 
     async def _take(self, request: pb.Receive) -> bool:
         """Report whether the receive is saved."""

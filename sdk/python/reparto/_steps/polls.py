@@ -28,10 +28,7 @@ class Poll:
         self._host, self._sizes = host, [len(race) for race in races]
         self._waits = [wait for race in races for wait in race]
         self._answers: list[int] = []  # for the first of these
-        if "wait-order" in host.features:
-            self._send()
-        else:
-            self.ends.set_result(None)
+        self._send()
 
     def _send(self) -> None:
         save, room = pb.Save(), MAX_NAMES
@@ -45,7 +42,7 @@ class Poll:
     def _accept(self, answer: Answer) -> None:
         saved = answer.result() or pb.Saved()
         self._answers += saved.end_us
-        if saved.error.retry_after_ms and saved.error.reason != "FEATURE_MISSING":
+        if saved.error.retry_after_ms:
             later(saved.error.retry_after_ms / 1000, self._send)
         elif not saved.end_us:
             self.ends.set_result(None)

@@ -1,7 +1,7 @@
 """Keeps the saves of one assignment until the balancer has answered them."""
 
 import asyncio
-from collections.abc import Callable, Collection
+from collections.abc import Callable
 from concurrent.futures import Future
 from typing import TypeAlias
 
@@ -15,12 +15,6 @@ from .blocking import promise
 
 #: Gets None if the attempt ends first.
 Answer: TypeAlias = Future[pb.Saved | None]
-
-TOO_OLD = Error(
-    reason="FEATURE_MISSING",
-    message='the balancer is too old for steps and children (feature "steps"): update it',
-    retry_after_ms=1000,  # the task has come from a balancer that is not
-)
 
 # A stream joins up to 256 frames. With so many entries each, they stay within the limits of one.
 _FEW = 3
@@ -51,20 +45,6 @@ def refusal(what: str, error: Error, *, after_work: bool = False) -> Fail | Retr
     # The SDK has checked the names of this pass. Only the balancer knows a sleep that is not over.
     is_former_name = error.reason == "STEP_NAME_REUSED" and not after_work
     return _rollback.mark(refused) if is_former_name else refused
-
-
-def too_old_for(what: str, feature: str) -> Error:
-    message = f'the balancer is too old for {what} (feature "{feature}"): update it'
-    return Error(reason="FEATURE_MISSING", message=message)
-
-
-def missing_feature(save: pb.Save, features: Collection[str]) -> Error | None:
-    """Return the error for a save that a balancer with these features would misread."""
-    if "begin-again" not in features and save.HasField("begin_again"):
-        return too_old_for("begin_again", "begin-again")
-    if "receive-any" not in features and (save.receive.signals or save.wait.signals):
-        return too_old_for("a receive with several signals", "receive-any")
-    return None
 
 
 def count_names(wait: pb.Suspend) -> int:
@@ -111,13 +91,10 @@ class Saves:
         while self._open:
             self._open.popitem()[1][1].set_result(saved)
 
-    def repeat(self, send: Callable[[bytes], None], features: Collection[str]) -> None:
+    def repeat(self, send: Callable[[bytes], None]) -> None:
         """Send the open saves again, to a balancer that may be another one."""
-        for number, (frame, _) in list(self._open.items()):
-            if error := missing_feature(pb.WorkRequest.FromString(frame).saves[0], features):
-                self.answer(pb.Saved(number=number, error=error))
-            else:
-                send(frame)
+        for frame, _ in list(self._open.values()):
+            send(frame)
 
     def finish(self, result: bytes) -> bytes:
         """Return the frame to send for the assignment's result, which may repeat its waits."""

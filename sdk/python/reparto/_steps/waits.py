@@ -17,7 +17,7 @@ from .saves import Answer
 
 log = logging.getLogger("reparto")
 
-# Seconds between the questions of one wait, which matter if the balancer knows no polls.
+# Seconds between the questions of one wait, which matter if the balancer refuses polls.
 _FIRST_PAUSE, _LONGEST_PAUSE = 1.0, 30.0
 _LONG_SLEEP_MS = 60_000
 # How long the answer to a wait may follow that to its timeout: the balancer reads outcomes first.

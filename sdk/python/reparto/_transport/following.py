@@ -15,7 +15,6 @@ from google.protobuf.message import Message
 from .._errors import NoVerdict
 from .._threads import post, resolve
 from .._time import backoff
-from . import features as _features
 from . import status as _status
 from . import store_refusals as _store_refusals
 from .channels import Channels, patiences
@@ -40,7 +39,7 @@ async def responses(
         heard = 0
         try:
             await unary.channels.move()
-            await unary.require(_features.needed_by_request(request))
+            await unary.check_release()
             silences = itertools.chain([next(limits)], itertools.repeat(SILENCE))
             stream = frames(unary.channels, path, request.SerializeToString(), silences)
             async with contextlib.aclosing(stream):

@@ -9,12 +9,15 @@ import contextlib
 import logging
 import queue
 import threading
-from typing import Callable, Iterator, Sequence
+from typing import Any, Callable, Iterator, Sequence
 
 import grpc
+from google.protobuf.message import DecodeError
 
 from .._errors import NoVerdict
+from .._proto.server_info_pb2 import ServerInfo
 from .._threads import post, resolve
+from . import release as _release
 from . import standing as _standing
 from . import status as _status
 from .endpoint import Endpoint, is_connected
@@ -23,6 +26,7 @@ log = logging.getLogger("reparto")
 
 _FRAME_BYTES = 1 << 20
 _FRAME_ITEMS = 256
+_QUESTION_TIMEOUT = 5.0
 
 
 class Alone(bytes):
@@ -34,6 +38,9 @@ class Stream:
 
     `receive` is called on the loop, with each encoded frame. `heartbeat` is called on the
     writer's thread when the stream is idle, and returns a frame to send, or None.
+
+    With `asks_first`, it ends before it has sent anything if GetServerInfo shows that the balancer
+    is too old. It asks on the stream's own connection, and so reaches the same balancer.
     """
 
     def __init__(
@@ -43,6 +50,8 @@ class Stream:
         receive: Callable[[bytes], None],
         heartbeat: Callable[[], bytes | None],
         addresses: Sequence[str] = (),
+        *,
+        asks_first: bool = False,
     ) -> None:
         self._loop = asyncio.get_running_loop()
         self._receive = receive
@@ -63,10 +72,10 @@ class Stream:
         #: When the frame that is being received was read.
         self.read_at = _standing.now()
 
-        headers = endpoint.headers()
+        self._headers = endpoint.headers()
         self._channel = endpoint.open(addresses)
-        self._call = self._channel.stream_stream(method)(self._write(), metadata=headers)
-        threading.Thread(target=self._read, name="reparto-stream", daemon=True).start()
+        self._call = self._ask() if asks_first else self._open()
+        threading.Thread(None, self._read, "reparto-stream", [asks_first], daemon=True).start()
 
     def configure(self, *, max_items: int, max_bytes: int, idle: float) -> None:
         """Apply the balancer's limits for a frame, and the seconds until a heartbeat. 0: none."""
@@ -86,7 +95,11 @@ class Stream:
 
     def abort(self, why: str) -> None:
         """End the stream at once."""
-        self._aborted = self._aborted or _status.broken(why)
+        self.fail(_status.broken(why))
+
+    def fail(self, error: NoVerdict) -> None:
+        """End the stream at once, with this error."""
+        self._aborted = self._aborted or error
         self._call.cancel()
 
     def unsent(self) -> set[bytes | None]:
@@ -135,9 +148,32 @@ class Stream:
     def _room_beside(self, item: bytes) -> int:
         return 0 if type(item) is Alone else self._max_bytes - len(item)
 
-    def _read(self) -> None:
+    def _ask(self) -> Any:
+        ask = self._channel.unary_unary(f"/reparto.v1.{_release.GET_SERVER_INFO}")
+        return ask.future(b"", _QUESTION_TIMEOUT, self._headers)
+
+    def _open(self) -> Any:
+        return self._channel.stream_stream(self._target[1])(self._write(), metadata=self._headers)
+
+    def _open_after_answer(self) -> NoVerdict | None:
+        """Return why the stream stays closed. It reports an error better than the question does."""
+        with contextlib.suppress(grpc.RpcError, grpc.FutureCancelledError, DecodeError):
+            info = ServerInfo.FromString(self._call.result())
+            if refusal := _release.refusal(self._target[0], info.features):
+                return refusal
+        if self._aborted:
+            return self._aborted
+        self._call = self._open()
+        if self._aborted:  # `fail` may have cancelled only the question
+            self._call.cancel()
+        return None
+
+    def _read(self, has_asked: bool) -> None:
         error = _status.broken("the balancer ended the stream")
         try:
+            if has_asked and (refusal := self._open_after_answer()):
+                error = refusal
+                return
             for frame in self._call:
                 post(self._loop, self._deliver, frame, _standing.now())
         except grpc.RpcError as rpc:

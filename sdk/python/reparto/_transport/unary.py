@@ -3,7 +3,7 @@
 import asyncio
 import logging
 import time
-from typing import Any, Callable, Collection, Coroutine, Iterator, TypeVar
+from typing import Any, Callable, Coroutine, Iterator, TypeVar
 
 import grpc
 from google.protobuf.empty_pb2 import Empty
@@ -13,7 +13,7 @@ from .._errors import Code, NoVerdict
 from .._proto.server_info_pb2 import ServerInfo
 from .._time import ConnectTimeout, backoff
 from .._wait_for import wait_for
-from . import features as _features
+from . import release as _release
 from . import status as _status
 from . import store_refusals as _store_refusals
 from .channels import Channels, patiences
@@ -26,7 +26,6 @@ _Send = Callable[[], Coroutine[Any, Any, bytes]]
 
 ANSWER_TIMEOUT = 60.0
 _WARN_EVERY = 60.0
-_FEATURES_FOR = 5.0
 _TEMPORARY = {"DRAINING", "BLOBS_UNAVAILABLE", "ISSUER_UNREACHABLE"}
 #: The calls that may be at two balancers at the same time.
 _COPIED = {"CancelTask", "Enqueue", "GetServerInfo", "GetTask", "PrepareDownload", "SendSignal"}
@@ -35,27 +34,32 @@ _WAITING = {"RunTask": "wait", "WaitTask": "timeout"}
 
 
 class Unary:
-    """Makes calls on one connection, which it opens for the first of them."""
+    """Makes calls on one connection, which it opens for the first of them.
 
-    def __init__(self, endpoint: Endpoint, connect_timeout: ConnectTimeout) -> None:
+    With `checks_release`, it makes no call at a balancer that is older than the SDK.
+    """
+
+    def __init__(
+        self, endpoint: Endpoint, connect_timeout: ConnectTimeout, *, checks_release: bool = True
+    ) -> None:
         self.endpoint = endpoint
         self.connect_timeout = connect_timeout
         self.channels = Channels(endpoint)
         self._warn_at = 0.0
-        self._features: Collection[str] = ()
-        self._features_epoch, self._features_until = -1, 0.0
-        self._asking: asyncio.Task[NoVerdict | None] | None = None
+        self._checks_release = checks_release
+        self._checked_epoch = -1  # the last epoch of `channels` whose balancer has passed the check
+        self._question: asyncio.Task[NoVerdict | None] | None = None
+        self._askers = 0  # the calls that wait for it
 
     async def call(
         self, method: str, request: Message, response: type[M], *, forever: bool = False
     ) -> M:
         """Make a call that is safe to repeat, until the connect timeout passes, or `forever`."""
         began, waits, expired = time.monotonic(), backoff(2), False
-        needs = _features.needed_by_request(request)
         store = _store_refusals.StoreRefusals(self.connect_timeout.seconds)
         while True:
             try:
-                return await self.once(method, request, response, needs=needs)
+                return await self.once(method, request, response)
             except NoVerdict as error:
                 # A token may expire during a call. The next call reads it again.
                 expired_before, expired = expired, error.reason == "TOKEN_EXPIRED"
@@ -80,13 +84,11 @@ class Unary:
         response: type[M],
         timeout: float | None = ANSWER_TIMEOUT,
         *,
-        needs: Collection[str] = (),
         before_copy: Callable[[], None] = lambda: None,
     ) -> M:
         """Try a call once. `method` is like "TaskService/GetTask".
 
         Args:
-            needs: The features without which the request is not sent.
             before_copy: May change the request before it goes to a second balancer.
         """
         path = f"/reparto.v1.{method}"
@@ -94,34 +96,36 @@ class Unary:
         async def send() -> bytes:
             return await self.channels.call(path, request.SerializeToString(), timeout)
 
+        async def check() -> None:
+            if method != _release.GET_SERVER_INFO:
+                await self.check_release(timeout)
+
         async def send_copy() -> bytes:
-            await self.require(needs)
+            await check()
             before_copy()
             return await send()
 
         await self.channels.move()
         try:
             if (name := method.partition("/")[2]) in _COPIED or name in _WAITING:
-                await self.require(needs)
+                await check()
                 field = _WAITING.get(name)
                 asked_wait = getattr(request, field).ToNanoseconds() / 1e9 if field else 0
                 waits = (each + asked_wait for each in patiences(request.ByteSize()))
                 encoded = await self._first_answer(send, send_copy, waits)
             else:
                 await _within(timeout, self.channels.ensure_answers())
-                await _within(timeout, self.require(needs))
+                await check()
                 encoded = await send()
         except NoVerdict as error:
             raise _status.for_task(error, getattr(request, "task_id", "")) from None
         answer: M = response.FromString(encoded)
         return answer
 
-    def ready_channel(self, needs: Collection[str]) -> grpc.Channel | None:
-        """Return `Channels.ready` if its balancer is known to have these features."""
+    def ready_channel(self) -> grpc.Channel | None:
+        """Return `Channels.ready` if its balancer has passed `check_release`."""
         channel = self.channels.ready()
-        if not needs or self._knows_features() and set(needs).issubset(self._features):
-            return channel
-        return None
+        return channel if self._is_checked() else None
 
     def next_wait(self, waits: Iterator[float], error: NoVerdict) -> float:
         """Return how long to wait before repeating a call after a temporary error."""
@@ -160,40 +164,53 @@ class Unary:
                 pass
             except NoVerdict as error:
                 refused = error.code in (Code.UNAVAILABLE, Code.RESOURCE_EXHAUSTED)
-                if not (refused or _status.is_break(error) or error.reason == "FEATURE_MISSING"):
+                if not (refused or _status.is_break(error) or _release.is_refusal(error)):
                     raise
                 await asyncio.sleep(replace_at - time.monotonic())
 
-    async def require(self, needs: Collection[str]) -> None:
-        """Raise NoVerdict unless the balancer that the next call reaches has these features."""
-        if not needs:
-            return
-        for _ in range(3):  # the connection may change while the balancer is asked
-            self.channels.notice_reconnect()
-            if self._knows_features():
-                break
-            if not self._asking or self._asking.done():
-                self._asking = asyncio.create_task(self._ask_features())
-            if error := await asyncio.shield(self._asking):
-                raise _status.for_task(error, "")
-        if absent := set(needs).difference(self._features):
-            raise _features.missing(self.endpoint.address, min(absent))
+    async def check_release(self, timeout: float | None = ANSWER_TIMEOUT) -> None:
+        """Raise NoVerdict if the balancer that the next call reaches is too old, or can't be asked.
 
-    def _knows_features(self) -> bool:
-        current = self._features_epoch == self.channels.epoch
-        return current and time.monotonic() < self._features_until
+        After any such error, it is certain that the call was not sent.
+        """
+        self.channels.notice_reconnect()
+        if not self._is_checked():
+            await _within(timeout, self._await_check())
 
-    async def _ask_features(self) -> NoVerdict | None:
-        """Return the error instead of raising it, since all callers may have left."""
+    def _is_checked(self) -> bool:
+        return self._checked_epoch == self.channels.epoch or not self._checks_release
+
+    async def _await_check(self) -> None:
+        """Share one question with the other calls. The last one to leave cancels it."""
+        self._askers += 1
+        try:
+            for _ in range(3):  # the connection may change while the balancer is asked
+                if not self._question or self._question.done():
+                    self._question = asyncio.create_task(self._ask_release())
+                if error := await asyncio.shield(self._question):
+                    raise _status.for_task(error, "")
+                self.channels.notice_reconnect()
+                if self._is_checked():
+                    return
+        finally:
+            self._askers -= 1
+            if self._question and not self._askers:
+                _discard(self._question)
+                self._question = None
+
+    async def _ask_release(self) -> NoVerdict | None:
+        """Return the error instead of raising it, since each caller needs a copy."""
         epoch = self.channels.epoch
         try:
-            info = await self.once("AdminService/GetServerInfo", Empty(), ServerInfo)
-            self._features = _features.of_server(info)
+            info = await self.once(_release.GET_SERVER_INFO, Empty(), ServerInfo)
         except NoVerdict as error:
-            if error.code not in (Code.UNIMPLEMENTED, Code.PERMISSION_DENIED):
+            is_hidden = error.code in (Code.UNIMPLEMENTED, Code.PERMISSION_DENIED)  # by a proxy
+            if not is_hidden:
                 return _status.Unsent.of(error.message) if _status.is_break(error) else error
-            self._features = _features.UNANNOUNCED  # a proxy may hide the service
-        self._features_epoch, self._features_until = epoch, time.monotonic() + _FEATURES_FOR
+        else:
+            if refusal := _release.refusal(self.endpoint.address, info.features):
+                return refusal
+        self._checked_epoch = epoch
         return None
 
 

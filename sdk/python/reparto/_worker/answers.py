@@ -2,7 +2,6 @@
 
 from typing import Any, Callable, Iterable, Iterator
 
-from .._text import warn_once
 from .._transport.wire import result_frame
 from ..v1 import worker_pb2 as pb
 from ..v1.task_pb2 import Failure
@@ -44,12 +43,10 @@ class Answers:
     def __init__(self) -> None:
         self._frames: dict[int, bytes] = {}
         self._send: Callable[[bytes], None] | None = None
-        self._keep = True
         # The limits of the last session, in bytes.
         self.max_result = 3 << 20
         self.max_message = 4 << 20
         self.min_blob = 0
-        self.snoozes = True
 
     def __len__(self) -> int:
         return len(self._frames)
@@ -63,12 +60,7 @@ class Answers:
             if len(frame) > self.max_result:
                 frame, _ = self.fit(frame)
             self._send(frame)
-        if self._keep:
-            self._frames[token] = frame
-
-    def note_snooze(self) -> None:
-        if not self.snoozes:
-            warn_once("the balancer is too old for a snooze, and runs the task again within 10 s")
+        self._frames[token] = frame
 
     def acknowledge(self, tokens: Iterable[int]) -> None:
         for token in tokens:
@@ -78,14 +70,13 @@ class Answers:
         """Begin a session, and send all answers that are not acknowledged."""
         self.max_message = ack.limits.max_message_bytes or 4 << 20
         self.max_result = min(ack.limits.max_payload_bytes or 3 << 20, self.max_message)
-        self.min_blob, self.snoozes = ack.limits.min_blob_bytes, ack.snoozes
-        self._send, self._keep = send, ack.acknowledges_results
+        self.min_blob, self._send = ack.limits.min_blob_bytes, send
         frames, self._frames = self._frames, {}
         for token, frame in frames.items():
             self.add(token, frame)
 
     def detach(self) -> None:
-        self._send, self._keep = None, True
+        self._send = None
 
     def claims(self) -> Iterator[pb.RunningTask]:
         for token, frame in self._frames.items():

@@ -48,7 +48,8 @@ class Executor:
         self.storing: set[Context] = set()
         #: Whether the pool may call a handler itself, instead of `run`.
         self.direct = not (settings.tracing or settings.hooks.middleware or settings.limits)
-        self._unary = Unary(settings.endpoint, ConnectTimeout(60))
+        # A refused upload would lose a result. The session that delivers it checks the balancer.
+        self._unary = Unary(settings.endpoint, ConnectTimeout(60), checks_release=False)
         self._blobs = Blobs(self._unary)
         self._pools = {
             handler.pool_owner: threads or Threads(name, handler.threads or settings.slots)
@@ -159,8 +160,7 @@ class Executor:
     def _check_size(self, size: int) -> None:
         if 0 < (most := self._settings.max_payload) < size:
             raise _unfit.sdk_fail(
-                f"the payload has {size} bytes, and the worker accepts {most}: "
-                "update the balancer, which is too old for the option max_payload",
+                f"the payload has {size} bytes, and the worker accepts {most}",
                 reason="PAYLOAD_TOO_LARGE_FOR_WORKER",
             )
 

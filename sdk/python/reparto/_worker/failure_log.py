@@ -20,7 +20,6 @@ REMEDIES = {
     "BLOB_MISSING": "check the blob store, and enqueue the task again",
     "CHILDREN_REORDERED": "compute the list of children inside a step, or sort it",
     "DEPENDENCY_FAILED": "repair the child or the input that has failed, or catch its error",
-    "FEATURE_MISSING": "update the balancer",
     "INVALID_PAYLOAD": "make the handler's type read the value, then retry the task if needed",
     "INVALID_STEP": "correct the name or the options of the call",
     "MEMORY_EXCEEDED": "use less memory, or raise the limit of the processes",

@@ -4,11 +4,11 @@ import asyncio
 import threading
 import time
 from collections import deque
-from collections.abc import Callable, Collection, Container, Mapping
+from collections.abc import Callable, Container, Mapping
 from concurrent.futures import Future
 from typing import Any
 
-from .._steps.saves import TOO_OLD, Answer, Saves, answered, missing_feature
+from .._steps.saves import Answer, Saves, answered
 from .._text import warn_once
 from .._transport.standing import Standing
 from .._transport.stream import Alone
@@ -28,7 +28,7 @@ def warn_if_no_output(ctx: Context) -> None:
         warn_once(
             f"in a task of {ctx.function}, emitted data reaches nobody, since a submitted task has "
             "no output: to stream, call it with client.stream or 'reparto submit --stream', or "
-            "start it with run or enqueue; if you already do, update the balancer"
+            "start it with run or enqueue"
         )
 
 
@@ -69,19 +69,12 @@ class Outputs:
         self._lock = threading.RLock()  # a finalizer or a signal handler may log under it
         self._send: Callable[[bytes], None] | None = None
         self._contact = Contact(self._probe)
-        # Of the last session.
-        self.knows_saves = self.knows_journals = True
-        self.features: Collection[str] = ()
-        self._max_message = 4 << 20
+        self._max_message = 4 << 20  # of the last session
 
     def save(self, ctx: Context, save: pb.Save) -> Answer:
         with self._lock:
             if ctx._reason or not (out := self._of(ctx)):
                 return answered(None)
-            if not self.knows_saves:
-                return answered(pb.Saved(error=TOO_OLD))
-            if error := missing_feature(save, self.features):
-                return answered(pb.Saved(error=error))
             return out.saves.add(save, self._send, self._max_message)
 
     def contact(self, ctx: Context) -> Answer | None:
@@ -169,15 +162,12 @@ class Outputs:
         """Begin a session, and send all items and saves that are not acknowledged."""
         self.tick()
         with self._lock:
-            self._send, self.knows_saves, self.knows_journals = send, ack.saves, ack.journals
-            self.features = frozenset(ack.features)
+            self._send = send
             self._max_message = ack.limits.max_message_bytes or 4 << 20
             for out in list(self.tasks.values()):
                 for frame in list(out.frames):
                     send(frame)
-                if not ack.saves:
-                    out.saves.answer_all(pb.Saved(error=TOO_OLD))
-                out.saves.repeat(send, self.features)
+                out.saves.repeat(send)
                 if out.running_step:
                     out.running_step = pb.RunningStep()  # unlike any report: the last may be lost
             self._contact.begin_session(self._running)

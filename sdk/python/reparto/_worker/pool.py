@@ -376,9 +376,7 @@ class Pool:
         if is_stopped and not ended:
             self._stops.note_end(ctx, error)
         with self._stops.ignoring(ctx):
-            if is_snooze(failure):
-                self.answers.note_snooze()
-            elif not is_stopped and not ended:
+            if not (is_snooze(failure) or is_stopped or ended):
                 await self._settings.hooks.report(ctx, ctx._exit or error)
             if self.processes and is_a(error, ProcessDied):
                 ctx._interruptible = False

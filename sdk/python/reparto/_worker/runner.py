@@ -13,6 +13,7 @@ from .. import _interception
 from .._errors import Code, NoVerdict, WorkerError
 from .._threads import post, resolve
 from .._time import backoff
+from .._transport import release as _release
 from .handler import Handler
 from .pool import Pool
 from .session import Session
@@ -23,6 +24,7 @@ log = logging.getLogger("reparto")
 
 _TICK = 0.1
 _DELIVERY_TIMEOUT = 10.0  # seconds for delivering answers, if there is no drain timeout
+_UPGRADE_PAUSE = 2.0  # seconds between the questions to a balancer that is too old
 _REFUSED_FOR = 60.0  # seconds for which credentials that have worked may be refused
 
 
@@ -178,6 +180,7 @@ class Runner:
     async def _serve(self) -> None:
         redial, refusals, name = Redial(), Refusals(self._proven), f"worker {self._settings.id}"
         unreachable: NoVerdict | None = None  # why the worker is not registered
+        awaits_upgrade = False  # the log says so
         while not self._finished():
             # A stopping worker takes no tasks, and may still have results to deliver.
             if self._settings.is_intercepted and not self._stopping.done():
@@ -186,10 +189,18 @@ class Runner:
                 continue
             session, error = await self._work()
             if session and session.ack:
-                unreachable = None
+                unreachable, awaits_upgrade = None, False
             if self._finished():
                 break
             unreachable = error
+            if _release.is_refusal(error):
+                if not awaits_upgrade:
+                    log.error("%s", error.message)
+                awaits_upgrade = True
+                # The next connection may reach a new balancer, in time to claim the tasks there.
+                wait = redial.wait_after(None, True) if self._pool.held else math.inf
+                await self._pause(min(wait, _UPGRADE_PAUSE))
+                continue
             if refusals.is_final(error, accepted=bool(session and session.ack)):
                 lost = self._describe_undelivered("the balancer refuses the worker")
                 raise WorkerError(f"the balancer refused {name}: {error}{lost}") from error
@@ -200,10 +211,7 @@ class Runner:
             level = logging.INFO if session and session.closed_at else logging.WARNING
             address = self._settings.endpoint.address
             log.log(level, "no connection to %s: %s; trying again in %.1f s", address, error, wait)
-            if self._stopping.done():
-                await asyncio.wait([self._given_up], timeout=min(wait, 1))
-            else:
-                await asyncio.wait([self._stopping], timeout=wait)
+            await self._pause(wait)
         if self._pool.held:
             why = "the balancer has not acknowledged them in time"
             if unreachable:
@@ -213,6 +221,12 @@ class Runner:
                 f"and {len(self._pool.answers)} answers are not acknowledged"
                 + self._describe_undelivered(why)
             )
+
+    async def _pause(self, seconds: float) -> None:
+        if self._stopping.done():
+            await asyncio.wait([self._given_up], timeout=min(seconds, 1))
+        else:
+            await asyncio.wait([self._stopping], timeout=seconds)
 
     def _describe_undelivered(self, why: str) -> str:
         """Return the end of an error's message, if the worker ends with results."""

@@ -5,6 +5,7 @@ import logging
 import time
 from typing import Callable
 
+from .._transport import release as _release
 from .._transport.standing import Standing, now
 from .._transport.stream import Stream
 from ..v1 import worker_pb2 as pb
@@ -44,6 +45,7 @@ class Session:
             "/reparto.v1.WorkerService/Work",
             self._receive,
             lambda: None if watchdog.stalled else _HEARTBEAT,
+            asks_first=True,
         )
         self._elsewhere = Elsewhere(settings.id, self.stream.send)
 
@@ -105,6 +107,10 @@ class Session:
 
     def _receive(self, encoded: bytes) -> None:
         frame = pb.WorkResponse.FromString(encoded)
+        if not self.ack and frame.HasField("ack"):  # a proxy may have hidden GetServerInfo
+            if refusal := _release.refusal(self._settings.endpoint.address, frame.ack.features):
+                self.stream.fail(refusal)
+                return
         self._pool.answers.acknowledge(frame.acked_tokens[:])
         if self._pool.outputs.tasks:
             for output_ack in frame.output_acks:

@@ -17,6 +17,7 @@ import time
 from .._client.client import Client
 from .._client.schedule_info import ScheduleInfo, info_of, put_request
 from .._errors import Code, NoVerdict
+from .._transport import release as _release
 from .._worker.worker import Worker
 from ..v1 import schedule_pb2 as pb
 from . import _schedules, _upkeep
@@ -59,7 +60,7 @@ class Publisher:
             except NoVerdict as error:
                 self._marks.clear()  # other workers may have had no connection either
                 problem = f"can't {self._doing}: {error}"
-                if error.code in _FINAL and not has_published:
+                if _is_final(error) and not has_published:
                     self.problem = problem
                     return self._worker.stop()
                 if problem != last_problem:
@@ -109,7 +110,7 @@ class Publisher:
         except NoVerdict as error:
             if error.reason in _RACES:
                 return False
-            if error.code in _FINAL:
+            if _is_final(error):
                 return True  # no worker with these rights could store that definition any more
             raise
         if self._marks.get(old.id, (None,))[0] != version:
@@ -134,6 +135,10 @@ class Publisher:
         except NoVerdict as error:
             if error.reason not in _RACES:
                 raise
+
+
+def _is_final(error: NoVerdict) -> bool:
+    return error.code in _FINAL and not _release.is_refusal(error)
 
 
 def _digest(request: pb.PutScheduleRequest) -> str:

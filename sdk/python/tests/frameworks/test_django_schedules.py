@@ -75,3 +75,26 @@ OPTIONS["schedules"] = {}
 def test_worker_stops_although_a_call_loses_its_cancellation(shop):
     shop.append("settings.py", LOSES_A_CANCELLATION)
     assert "is stopping" in shop.run(*WORKER)
+
+
+MEETS_AN_OLD_BALANCER = """
+from reparto._transport import release
+from reparto.django import _publisher
+
+refusals, publish = [release.refusal("old:9090", [])], _publisher.Publisher._round
+
+async def refused_once(self, client):
+    if refusals:
+        raise refusals.pop()
+    await publish(self, client)
+
+_publisher._PAUSE, _publisher.Publisher._round = 0.05, refused_once
+OPTIONS["schedules"] = {"yearly": {"task": "shop.tasks.echo", "cron": "@yearly"}}
+"""
+
+
+def test_schedules_wait_for_the_upgrade_of_a_balancer(shop, sync):
+    shop.append("settings.py", MEETS_AN_OLD_BALANCER)
+    shop.start(*WORKER)
+    eventually(lambda: [each.id for each in sync.schedules.list()] == ["django:yearly"])
+    assert "upgrade the balancers first; trying again" in shop.log()

@@ -1,12 +1,11 @@
-"""The errors of real libraries, replayed in another process, which may be of release 0.5.0."""
+"""The errors of real libraries, replayed in another process, and from the journals of 0.5.0."""
 
-import subprocess
 from collections import Counter
 
-import pytest
 from conftest import SDK
 
 from .conftest import eventually
+from .recording import play_back
 
 COPIED = [
     *("urllib", "urllib-refused", "requests", "requests-refused", "httpx", "httpx-refused"),
@@ -15,40 +14,44 @@ COPIED = [
 LACKING = ["urllib-body", "httpx-headers"]
 
 
-def replay(shop, sync, cases, sdks, *, detailed):
-    """Return the errors of the tasks, and how often each has called its step."""
-
-    def wait_for(condition):
-        for case in cases:
-            eventually(lambda id=case: (info := sync.get(id)).done or condition(info))
-
-    for case in cases:
-        sync.enqueue("look", detailed, id=case)
-    shop.env["PYTHONPATH"] = str(sdks[0])
+def begin(shop, sync, cases):
+    """Run the tasks until they wait, in a process that then ends."""
     first = shop.start("real_errors.py")
-    wait_for(lambda info: info.awaited_signals and info.state.name == "SCHEDULED")
+    for case in cases:
+        eventually(lambda id=case: has_stopped(sync.get(id)))
     first.terminate()
     first.wait()
-    shop.env["PYTHONPATH"] = str(sdks[1])
+
+
+def has_stopped(info):
+    return info.done or info.awaited_signals and info.state.name == "SCHEDULED"
+
+
+def replay(shop, sync, cases):
+    """End the tasks in a new process. Return their errors, and the calls of their steps."""
+    (shop.root / "calls").touch()
     shop.start("real_errors.py")
     for case in cases:
         sync.send(case, "go")
-    wait_for(lambda info: False)
+    for case in cases:
+        eventually(lambda id=case: sync.get(id).done)
     calls = Counter((shop.root / "calls").read_text().split())
     return [sync.get(case).error for case in cases], calls
 
 
 def test_copy_has_what_handlers_read_and_a_step_runs_again_only_for_the_rest(shop, sync, database):
-    errors, calls = replay(shop, sync, COPIED + LACKING, [SDK, SDK], detailed=True)
+    for case in COPIED + LACKING:
+        sync.enqueue("look", True, id=case)
+    begin(shop, sync, COPIED + LACKING)
+    errors, calls = replay(shop, sync, COPIED + LACKING)
     assert [error for error in errors if error.reason != "DECLINED"] == []
     assert calls == Counter(COPIED + 2 * LACKING)
     assert "Logging error" not in shop.log() and "Exception ignored" not in shop.log()
 
 
-@pytest.mark.parametrize("deploy", ["forward", "back"])
-def test_journal_is_read_across_a_deploy(shop, sync, database, deploy):
-    archive = ["git", "-C", SDK, "archive", "--format=zip", "c1290973", "reparto"]
-    (release := shop.root / "0.5.0.zip").write_bytes(subprocess.check_output(archive))
-    sdks = [release, SDK] if deploy == "forward" else [SDK, release]
-    errors, calls = replay(shop, sync, COPIED, sdks, detailed=False)
-    assert errors == [None] * len(COPIED) and calls == Counter(COPIED)
+def test_journal_of_an_earlier_release_repeats_no_step(shop, sync, database, balancer):
+    for case in COPIED:
+        sync.enqueue("look", False, id=case)
+    play_back(SDK / "tests/testdata/real-errors-0.5.0.json", balancer.address, "look")
+    errors, calls = replay(shop, sync, COPIED)
+    assert errors == [None] * len(COPIED) and not calls

@@ -10,7 +10,6 @@ from types import SimpleNamespace
 
 from reparto import Context, Worker
 from reparto._steps.blocking import promise
-from reparto._steps.host import FEATURES
 from reparto._worker import answers as _answers
 from reparto._worker.context import current
 from reparto._worker.executor import Executor
@@ -39,9 +38,6 @@ class Down(Exception):
 
 class World:
     """`kills` is the share of the points at which the worker dies, once at each."""
-
-    knows_saves = knows_journals = True
-    features = FEATURES
 
     def __init__(self, seed, kills, threads=False):
         self.random = random.Random(seed)

@@ -1,5 +1,4 @@
 import { Code, createClient, type CallOptions as Call, type Client as Service } from "@connectrpc/connect";
-import { abortable } from "../abort.js";
 import type { Caller } from "../client/caller.js";
 import { Client } from "../client/client.js";
 import type { CallOptions } from "../client/options.js";
@@ -98,10 +97,7 @@ export class Admin {
     const request = { pageSize: 1000, pageToken: "", cluster: true };
     const pages: Page[] = [];
     do {
-      const page = await this.#caller.call({ signal: options.signal }, async (call) => {
-        await abortable(this.#caller.require("cluster-views", "counts and workers"), call.signal);
-        return list(request, call);
-      });
+      const page = await this.#caller.call({ signal: options.signal }, (call) => list(request, call));
       if (page.coverage && !partial) requireWholeCluster(page.coverage);
       pages.push(page);
       request.pageToken = page.nextPageToken;

@@ -28,10 +28,9 @@ export async function answer(
 ): Promise<TaskInfo> {
   checkNames(options);
   const request = { taskId: string("id", id), ...(await outcomeOf(value, options)) };
-  const { task } = await caller.call({ taskId: id, signal: options.signal }, async (call) => {
-    await caller.require("manual", "answer");
-    return caller.tasks.answerTask(request, call);
-  });
+  const { task } = await caller.call({ taskId: id, signal: options.signal }, (call) =>
+    caller.tasks.answerTask(request, call),
+  );
   return infoOf(task!);
 }
 

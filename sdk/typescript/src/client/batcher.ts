@@ -6,7 +6,6 @@ import { hedge, transferMs } from "../liveness.js";
 import { Queue } from "../queue.js";
 import { answerMs, isTemporary, type Caller, type Policy } from "./caller.js";
 import { sizeOf } from "./convert.js";
-import { missingFeature, needsFeatures } from "./features.js";
 import { checkExisting } from "./mistakes.js";
 
 const MAX_TASKS = 1000;
@@ -109,7 +108,11 @@ export class Batcher {
 
   async #send(batch: Entry[], shared: boolean): Promise<void> {
     try {
-      if (batch.some(({ task }) => needsFeatures(task))) batch = await this.#supported(batch);
+      const { release } = this.caller;
+      if (!release.passed) {
+        await whileAwaited(batch, (signal) => release.require(signal));
+        batch = batch.filter(({ policy }) => !policy.signal?.aborted);
+      }
       const response = await this.#request(batch, shared);
       if (!response) return;
       const { results } = response;
@@ -140,60 +143,46 @@ export class Batcher {
     }
   }
 
-  /** Rejects the tasks whose options the balancer lacks, and returns the others. */
-  async #supported(batch: Entry[]): Promise<Entry[]> {
-    const features = await this.caller.features.get();
-    return batch.filter(({ task, policy, reject }) => {
-      const missing = missingFeature(task, features, this.caller.settings.url);
-      if (missing) reject(missing);
-      return !missing && !policy.signal?.aborted;
-    });
-  }
-
   /** Returns nothing if all callers have left. */
   async #request(batch: Entry[], shared: boolean): Promise<EnqueueResponse | undefined> {
     if (batch.length === 0) return undefined;
     const { caller } = this;
     const tasks = batch.map(({ task }) => task);
-    const abandoned = new AbortController();
-    let callers = batch.length;
-    const leaving = batch.every(({ policy }) => policy.signal) ? batch : [];
-    const cleanups = leaving.map(({ policy }) =>
-      onAbort(policy.signal, () => --callers || abandoned.abort()),
-    );
     const request = {
       send: (signal: AbortSignal) =>
         caller.tasks.enqueue({ tasks, shared }, { signal, timeoutMs: answerMs(tasks[0]!) }),
       extraMs: transferMs(tasks.reduce((bytes, { payload }) => bytes + payload.length, 0)),
-      beforeCopy: () => this.#prepareCopy(batch),
+      beforeCopy: (signal: AbortSignal) => this.#prepareCopy(batch, signal),
     };
-    try {
-      // A signal costs time, and this one aborts only if each caller can leave.
-      return await hedge(
-        caller.check,
-        request,
-        leaving.length > 0 ? abandoned.signal : undefined,
-        caller.closed,
-      );
-    } catch (error) {
-      if (!abandoned.signal.aborted) throw error;
-      return undefined;
-    } finally {
-      for (const cleanup of cleanups) cleanup();
-    }
+    return await whileAwaited(batch, (signal) => hedge(caller.check, request, signal, caller.closed));
   }
 
-  /** A copy may reach another balancer. Throws if that one lacks an option. */
-  async #prepareCopy(batch: Entry[]): Promise<void> {
-    const demanding = batch.filter(({ task }) => needsFeatures(task));
-    const features = demanding.length > 0 ? await this.caller.features.get() : [];
-    for (const { task } of demanding) {
-      const missing = missingFeature(task, features, this.caller.settings.url);
-      if (missing) throw missing;
-    }
+  /** A copy may reach another balancer. Throws if that one is too old. */
+  async #prepareCopy(batch: Entry[], signal: AbortSignal): Promise<void> {
+    await this.caller.release.require(signal);
     for (const { task, policy } of batch) {
       task.freshId = false;
       policy.copied = true;
     }
+  }
+}
+
+/** Runs `action` with a signal that aborts when all callers have left, and then returns nothing. */
+async function whileAwaited<T>(
+  batch: Entry[],
+  action: (signal?: AbortSignal) => Promise<T>,
+): Promise<T | undefined> {
+  // A signal costs time, and this one aborts only if each caller can leave.
+  if (!batch.every(({ policy }) => policy.signal)) return await action();
+  const abandoned = new AbortController();
+  let callers = batch.length;
+  const cleanups = batch.map(({ policy }) => onAbort(policy.signal, () => --callers || abandoned.abort()));
+  try {
+    return await action(abandoned.signal);
+  } catch (error) {
+    if (!abandoned.signal.aborted) throw error;
+    return undefined;
+  } finally {
+    for (const cleanup of cleanups) cleanup();
   }
 }

@@ -1,12 +1,11 @@
 import { Code, createClient, type Client, type Transport } from "@connectrpc/connect";
-import { abortable, pause, Scope } from "../abort.js";
+import { pause, Scope } from "../abort.js";
 import { fateUnknown, fromCall, isBreak, neverRan, noConnection, NoVerdict } from "../errors.js";
 import { TaskService, type EnqueueTask, type SubmitRequest } from "../gen/reparto/v1/task_pb.js";
-import { AdminService } from "../gen/server_info_pb.js";
 import { hedge, transferMs, type Check } from "../liveness.js";
 import { backoff } from "../time.js";
-import { Features, missingFeature, needsFeatures, tooOld } from "./features.js";
 import type { Settings } from "./options.js";
+import { ReleaseCheck } from "./release-check.js";
 
 /** How long the balancer may take to answer, beyond the time that it was asked to wait. */
 export const ANSWER_MS = 30_000;
@@ -22,8 +21,8 @@ export interface Policy {
   task?: SubmitRequest | EnqueueTask;
   /** How long to try after the first failure, instead of the connect timeout. */
   limitMs?: number;
-  /** The tries end after this time even if the connect timeout is longer. */
-  capMs?: number;
+  /** When the task's time limit passes, by `performance.now`. That ends the tries too. */
+  deadline?: number;
   /** The request must not be on its way twice. */
   single?: boolean;
   /** The call creates a task, and may or may not be repeated if the balancer could have received it. */
@@ -39,7 +38,7 @@ type Send<T> = (options: { signal: AbortSignal; timeoutMs: number }) => Promise<
 /** Repeats calls while no balancer answers, and ends them when the client is closed. */
 export class Caller {
   readonly tasks: Client<typeof TaskService>;
-  readonly features: Features;
+  readonly release: ReleaseCheck;
   /** Called when a balancer has answered STORE_UNAVAILABLE or DRAINING, and another one may not. */
   onRefused = () => {};
   readonly #closed = new AbortController();
@@ -52,9 +51,10 @@ export class Caller {
     readonly transport: Transport,
     readonly check: Check = async () => true,
   ) {
-    const admin = createClient(AdminService, transport);
     this.tasks = createClient(TaskService, transport);
-    this.features = new Features(() => this.attempt({}, 0, (call) => admin.getServerInfo({}, call)));
+    this.release = new ReleaseCheck(settings.url, transport, (signal, send) =>
+      hedge(check, { send: (signal) => send({ signal, timeoutMs: ANSWER_MS }) }, signal, this.closed),
+    );
   }
 
   get closed(): AbortSignal {
@@ -88,12 +88,12 @@ export class Caller {
   /** Makes one try of a request that asks the balancer to wait for `waitMs`. */
   async attempt<T>(policy: Policy, waitMs: number, send: Send<T>): Promise<T> {
     const { task, signal } = policy;
-    if (task && needsFeatures(task)) await abortable(this.requireFeatures(task), signal);
+    if (!this.release.passed) await this.requireRelease(policy);
     const request = {
       send: (signal: AbortSignal) => send({ signal, timeoutMs: ANSWER_MS }),
       extraMs: waitMs + transferMs(task?.payload.length ?? 0),
-      beforeCopy: async () => {
-        if (task && needsFeatures(task)) await this.requireFeatures(task);
+      beforeCopy: async (signal: AbortSignal) => {
+        await this.release.require(signal);
         if (task && "freshId" in task) task.freshId = false;
       },
     };
@@ -102,19 +102,23 @@ export class Caller {
       : hedge(this.check, request, signal, this.closed);
   }
 
-  /** Throws if the balancer would ignore an option of the task. */
-  async requireFeatures(task: SubmitRequest | EnqueueTask): Promise<void> {
-    const missing = missingFeature(task, await this.features.get(), this.settings.url);
-    if (missing) throw missing;
-  }
-
-  /** Throws unless the balancer has the feature. `option` says what needs it. */
-  async require(feature: string, option: string): Promise<void> {
-    if (!(await this.features.get()).includes(feature)) throw tooOld(this.settings.url, feature, option);
+  /** Like `release.require`, within the time limit of a task. */
+  async requireRelease({ signal, deadline = Infinity }: Policy): Promise<void> {
+    if (deadline === Infinity) return await this.release.require(signal);
+    const scope = new Scope(signal);
+    const cancelTimeout = this.settings.after(Math.max(deadline - performance.now(), 1), () =>
+      scope.abort(noConnection("it does not answer")),
+    );
+    try {
+      await this.release.require(scope.signal);
+    } finally {
+      cancelTimeout();
+      scope.release();
+    }
   }
 
   async repeat<T>(policy: Policy, attempt: () => Promise<T>): Promise<T> {
-    const { taskId = "", signal, creates, limitMs, capMs = Infinity } = policy;
+    const { taskId = "", signal, creates, limitMs, deadline = Infinity } = policy;
     let failedAt: number | undefined;
     let mayExist = false;
     let renewed = false;
@@ -136,7 +140,8 @@ export class Caller {
         }
         const storeFailed = isStoreFailure(error);
         if (storeFailed && creates !== "once") {
-          storeUntil ??= performance.now() + Math.min(STORE_PATIENCE_MS, this.settings.connectTimeout, capMs);
+          const patience = Math.min(STORE_PATIENCE_MS, this.settings.connectTimeout);
+          storeUntil ??= Math.min(performance.now() + patience, deadline);
           if (performance.now() < storeUntil) {
             await pause(backoff(failures, STORE_PAUSE_MS), signal, this.closed);
             continue;
@@ -150,7 +155,8 @@ export class Caller {
           throw mayExist && policy.durable && !impossible ? fateUnknown(error, taskId) : error;
         }
         mayExist ||= !!creates && (isBreak(error) || !neverRan(error));
-        const left = failedAt + Math.min(limitMs ?? this.connectTimeout(failedAt), capMs) - performance.now();
+        const left =
+          Math.min(failedAt + (limitMs ?? this.connectTimeout(failedAt)), deadline) - performance.now();
         if (mayExist && (creates === "once" || left <= 0)) throw fateUnknown(error, taskId);
         if (left <= 0) throw this.unreachable(error, taskId);
         await this.pauseAfter(error, failures, signal, left);
@@ -162,7 +168,7 @@ export class Caller {
   note(error: NoVerdict): void {
     if (error.reason === "DRAINING") this.#drainingAt = performance.now();
     if (isStoreFailure(error) || error.reason === "DRAINING") this.onRefused();
-    if (isTemporary(error)) this.features.forget();
+    if (isTemporary(error)) this.release.forget();
   }
 
   /** Returns how long a call may try that has had no balancer since that time. */

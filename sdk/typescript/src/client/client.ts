@@ -175,7 +175,7 @@ export class Client {
    * ```
    *
    * Each piece comes once and in order. The answer is whole only if the loop ends without an error: one of `submit`,
-   * STREAM_BROKEN if the connection breaks after a piece, or FEATURE_MISSING if the balancer is too old. Leaving the
+   * STREAM_BROKEN if the connection breaks after a piece. Leaving the
    * loop cancels the task, and so does an aborted signal. A slow loop slows only its handler.
    *
    * After its first piece, the task never starts again, even if it is `idempotent`. It throws at once for an `id`, a
@@ -583,13 +583,7 @@ export class Client {
     const { task, dependents, plan, ...lists } = await this.#caller.call<Changed>(
       { taskId: id, signal: options.signal, single: method === "retryTask" },
       async (call) => {
-        if (includeDependents) await this.#caller.require("dependents", "the option includeDependents");
-        if (fromName) await this.#caller.require("retry-from", "the option fromName");
-        if (dropSignal) await this.#caller.require("drop-signal", "the option dropSignal");
-        if (repeatFailed || repeatSteps.length > 0)
-          await this.#caller.require("failed-steps", "the options repeatFailed and repeat");
         if (!dryRun && !keepFailures) return this.#caller.tasks[method](request, call);
-        await this.#caller.require("repair", "the options dryRun and keepFailures");
         return (await this.#caller.tasks.repairTask({ retry: request, dryRun, keepFailures }, call)).retry!;
       },
     );

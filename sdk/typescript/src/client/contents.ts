@@ -23,13 +23,15 @@ export class Contents {
   async attach(task: SubmitRequest | EnqueueTask, payload: Uint8Array | Blob, signal?: AbortSignal) {
     if (payload instanceof Blob && payload.size >= MIN_UPLOAD_BYTES) {
       const target = { function: task.function, taskId: task.taskId };
+      const policy = { taskId: task.taskId, signal };
+      await this.caller.repeat(policy, () => this.caller.release.require(signal));
       try {
         task.payloadRef = await this.caller.scoped(signal, (signal) =>
           this.blobs.upload(payload, target, signal),
         );
         return;
       } catch (error) {
-        const noStore = error instanceof NoVerdict && ["NO_BLOBS", "FEATURE_MISSING"].includes(error.reason);
+        const noStore = error instanceof NoVerdict && error.reason === "NO_BLOBS";
         if (!noStore || payload.size > MAX_MESSAGE_BYTES) throw error;
       }
     }

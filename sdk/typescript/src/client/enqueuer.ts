@@ -35,10 +35,7 @@ export class Enqueuer {
   /** Returns the ID of the last task. Rejects with the first refusal. */
   async graph(graph: Graph, signal?: AbortSignal): Promise<string> {
     const { caller } = this;
-    const last = graph.at(-1)!.task;
-    const { taskId } = last;
-    // A balancer that is too old stores no part of it.
-    if (last.after) await caller.repeat({ taskId, signal }, () => caller.requireFeatures(last));
+    const { taskId } = graph.at(-1)!.task;
     for (const part of await this.#parts(graph, signal)) {
       const policy = policyOf(taskId, signal);
       await caller.repeat(policy, async () => {

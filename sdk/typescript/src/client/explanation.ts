@@ -10,7 +10,7 @@ export interface Explanation {
   text: string;
   /** The connected workers that offer the function and do not drain. */
   workers: number;
-  /** Further workers that offer it, but are too old for a task with inputs. */
+  /** Further workers that offer it, but can't take a task with inputs. */
   workersWithoutInputs: number;
   slots: number;
   freeSlots: number;

@@ -1,9 +1,8 @@
-// The conditions of a listing or a bulk call, and the features that they need.
+// The conditions of a listing or a bulk call.
 
 import { create } from "@bufbuild/protobuf";
 import { quote, string, strings } from "../check.js";
 import { TaskFilterSchema, type TaskFilter } from "../gen/reparto/v1/task_pb.js";
-import type { Caller } from "./caller.js";
 import { timestamp } from "./convert.js";
 import { stateOf } from "./info.js";
 import type { Filter } from "./options.js";
@@ -35,18 +34,4 @@ export function filterOf(filter: Filter): TaskFilter {
     noParent: flag("noParent"),
     manual: flag("manual"),
   });
-}
-
-/** Rejects if the balancer would ignore a condition, and so select too many tasks. */
-export async function requireFilterFeatures(filter: TaskFilter, caller: Caller): Promise<void> {
-  const { key, waiting, owner, workerId, reason, idPrefix, enqueuedFrom, enqueuedBefore, metadata } = filter;
-  if (key) await caller.require("key-filter", "the option key");
-  if (filter.errorType) await caller.require("error-types", "the option errorType");
-  if (filter.after) await caller.require("dependents", "the option after");
-  if (filter.parentId || filter.noParent) await caller.require("steps", "a filter by parent");
-  if (filter.manual) await caller.require("manual", "the option manual");
-  if (waiting) await caller.require("after", "the option waiting");
-  const hasMetadata = Object.keys(metadata).length > 0;
-  if (owner || workerId || reason || idPrefix || enqueuedFrom || enqueuedBefore || hasMetadata)
-    await caller.require("task-filters", "a filter other than state and function");
 }

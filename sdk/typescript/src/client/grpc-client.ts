@@ -14,7 +14,7 @@ export function grpcClient(endpoint: Endpoint, options: CommonClientOptions): Cl
   const channel = new Channel(endpoint);
   const transport = rememberRoutes(channel);
   const caller = new Caller(settingsOf(endpoint.url, options), transport, channel.check);
-  channel.onChange = () => caller.features.forget();
+  channel.onChange = () => caller.release.forget();
   caller.onRefused = () => channel.leave();
   onAbort(caller.closed, () => channel.close());
   return new Client({

@@ -4,7 +4,7 @@ import { integer, quote } from "../check.js";
 import { flag } from "../flag.js";
 import { TaskOrder } from "../gen/reparto/v1/task_pb.js";
 import type { Caller } from "./caller.js";
-import { filterOf, requireFilterFeatures } from "./filter.js";
+import { filterOf } from "./filter.js";
 import { infoOf, type TaskInfo } from "./info.js";
 import type { ListOptions } from "./options.js";
 
@@ -32,11 +32,7 @@ export async function* listOf(caller: Caller, options: ListOptions): AsyncIterab
     pageToken: "",
   };
   do {
-    const page = await caller.call({ signal }, async (call) => {
-      await requireFilterFeatures(filter, caller);
-      if (order) await caller.require("task-order", "the option order");
-      return caller.tasks.listTasks(request, call);
-    });
+    const page = await caller.call({ signal }, (call) => caller.tasks.listTasks(request, call));
     yield* page.tasks.map(infoOf);
     request.pageToken = page.nextPageToken;
   } while (request.pageToken);

@@ -69,6 +69,7 @@ export class OutputResponses {
     const { caller, signal } = this;
     this.#opened = false;
     caller.throwIfEnded(signal);
+    await caller.release.require(signal);
     const call = new WatchedCall(caller, this.#patience, signal);
     this.#call = call;
     // Not by `caller.tasks`, which adds two generators to the way of each response.
@@ -97,8 +98,6 @@ export class OutputResponses {
     const { taskId, follow } = this.request;
     caller.throwIfEnded(signal);
     const error = fromCall(thrown, taskId);
-    if (error.code === Code.Unimplemented)
-      await caller.repeat({ taskId, signal }, () => caller.require("output", "a task's output"));
     if (!passes(error, this.#opened)) throw error;
     const failedAt = (this.#failedAt ??= performance.now());
     const left = follow ? Infinity : failedAt + caller.connectTimeout(failedAt) - performance.now();

@@ -7,7 +7,6 @@ import { unlessPassed, type Duration } from "../time.js";
 import { filterToChange } from "./bulk.js";
 import type { Caller } from "./caller.js";
 import { duration, timestamp } from "./convert.js";
-import { requireFilterFeatures } from "./filter.js";
 import { infoOf, type TaskInfo } from "./info.js";
 import type { BulkOptions, CallOptions, Filter } from "./options.js";
 
@@ -44,15 +43,12 @@ const checkAll = onlyNames<RescheduleTasksOptions>("rescheduleTasks", {
   retriesOnly: true,
 });
 
-const FEATURE = ["reschedule", "a new time for a task"] as const;
-
 export async function reschedule(caller: Caller, id: string, options: RescheduleOptions): Promise<TaskInfo> {
   checkOne(options);
   const request = { taskId: string("id", id), ...newTimeOf(options) };
-  const { task } = await caller.call({ taskId: id, signal: options.signal, single: true }, async (call) => {
-    await caller.require(...FEATURE);
-    return caller.tasks.rescheduleTask(request, call);
-  });
+  const { task } = await caller.call({ taskId: id, signal: options.signal, single: true }, (call) =>
+    caller.tasks.rescheduleTask(request, call),
+  );
   return infoOf(task!);
 }
 
@@ -74,11 +70,9 @@ export async function rescheduleTasks(
   };
   const total = { matched: 0, changed: 0, refused: 0 };
   do {
-    const page = await caller.call({ signal, single: true }, async (call) => {
-      await caller.require(...FEATURE);
-      await requireFilterFeatures(filter, caller);
-      return caller.tasks.rescheduleTasks(request, call);
-    });
+    const page = await caller.call({ signal, single: true }, (call) =>
+      caller.tasks.rescheduleTasks(request, call),
+    );
     total.matched += Number(page.matched);
     total.changed += Number(page.changed);
     total.refused += Number(page.refused);

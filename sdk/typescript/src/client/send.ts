@@ -35,9 +35,8 @@ export async function send(
     signalId: string("id", options.id ?? "") || newId(),
     value: data instanceof Blob ? new Uint8Array(await data.arrayBuffer()) : data,
   };
-  const { existed } = await caller.call({ taskId, signal: options.signal }, async (call) => {
-    await caller.require("signals", "send");
-    return caller.tasks.sendSignal(request, call);
-  });
+  const { existed } = await caller.call({ taskId, signal: options.signal }, (call) =>
+    caller.tasks.sendSignal(request, call),
+  );
   return { id: request.signalId, existed };
 }

@@ -1,17 +1,16 @@
 // Makes the calls of StreamCall. Each has a stream of its own, so none stalls another.
 
 import { durationFromMs } from "@bufbuild/protobuf/wkt";
-import { Code, createClient } from "@connectrpc/connect";
+import { Code } from "@connectrpc/connect";
 import { abortable, Scope } from "../abort.js";
 import { Content, type Returning } from "../content.js";
 import { fromCall, isBreak, NoVerdict, TaskFailed, TaskFateUnknown } from "../errors.js";
 import { flag } from "../flag.js";
 import { TaskService, type SubmitRequest, type SubmitResponse } from "../gen/reparto/v1/task_pb.js";
-import { AdminService } from "../gen/server_info_pb.js";
 import { schemaOf } from "../schema.js";
 import { milliseconds } from "../time.js";
 import { CallStream, type Deliver } from "./call-stream.js";
-import { ANSWER_MS, type Caller, type Policy } from "./caller.js";
+import type { Caller, Policy } from "./caller.js";
 import { parserOf, payloadOf, submitRequest } from "./convert.js";
 import { Result } from "./info.js";
 import { checkNames } from "./names.js";
@@ -37,9 +36,10 @@ export function streamOf<Out>(
   const timeout = milliseconds("timeout", options.timeout) || Infinity;
   const creates = flag("idempotent", options.idempotent) ? "repeatable" : "once";
   async function run(deliver: Deliver, signal: AbortSignal): Promise<Result<Out>> {
-    const call = new StreamCall(caller, request, deliver, performance.now() + timeout);
+    const deadline = performance.now() + timeout;
+    const call = new StreamCall(caller, request, deliver, deadline);
     const send = async () => {
-      const response = await call.run({ signal, creates, capMs: timeout });
+      const response = await call.run({ signal, creates, deadline });
       if (response.failure) throw new TaskFailed(response.failure, response.taskId);
       return new Result(response, response.result, parserOf(fn));
     };
@@ -78,11 +78,12 @@ class StreamCall {
   async run(policy: Policy): Promise<SubmitResponse> {
     const { caller } = this;
     const outcome = await caller.repeat(policy, async () => {
+      if (!caller.release.passed) await caller.requireRelease(policy);
       try {
         return await this.#try(policy.signal);
       } catch (thrown) {
         const error = fromCall(thrown);
-        const final = await this.#finalError(error, policy.signal);
+        const final = this.#finalError(error);
         if (!final) throw error;
         caller.note(error);
         return final; // `repeat` would submit the task again
@@ -142,7 +143,7 @@ class StreamCall {
   }
 
   /** Returns the caller's error, unless the rules of `Caller.repeat` apply. */
-  async #finalError(cause: NoVerdict, signal: AbortSignal | undefined): Promise<NoVerdict | undefined> {
+  #finalError(cause: NoVerdict): NoVerdict | undefined {
     if (isBreak(cause) && performance.now() >= this.deadline) {
       const message = "the task's time limit has passed without an answer: it may have run";
       return new TaskFateUnknown(Code.DeadlineExceeded, "TASK_EXPIRED", message, { cause });
@@ -154,22 +155,6 @@ class StreamCall {
     }
     if (cause.code === Code.ResourceExhausted && !cause.reason && /larger than/.test(cause.message))
       return new NoVerdict(Code.InvalidArgument, "PAYLOAD_TOO_LARGE", cause.message);
-    const isUnknown = cause.code === Code.Unimplemented && !cause.reason;
-    const isTooOld = cause.reason === "UNKNOWN_METHOD" || (isUnknown && (await this.#isBalancer(signal)));
-    if (!isTooOld) return undefined;
-    const message = `the balancer at ${this.caller.settings.url} does not have the call StreamCall: update the balancer`;
-    const metadata = { method: `/${TaskService.typeName}/StreamCall` };
-    return new NoVerdict(Code.Unimplemented, "FEATURE_MISSING", message, { metadata });
-  }
-
-  /** The HTTP port of an older balancer answers 404, and so does a wrong address. */
-  async #isBalancer(signal: AbortSignal | undefined): Promise<boolean> {
-    const admin = createClient(AdminService, this.caller.transport);
-    try {
-      await admin.getServerInfo({}, { signal, timeoutMs: ANSWER_MS });
-      return true;
-    } catch {
-      return false;
-    }
+    return undefined;
   }
 }

@@ -63,6 +63,7 @@ export async function* responsesOf<T>(
   open: (options: { signal: AbortSignal }) => AsyncIterable<T> | Promise<AsyncIterable<T>>,
   signal?: AbortSignal,
 ): AsyncIterable<T> {
+  await caller.release.require(signal);
   const call = new WatchedCall(caller, patience, signal);
   try {
     const responses = (await open({ signal: call.signal }))[Symbol.asyncIterator]();

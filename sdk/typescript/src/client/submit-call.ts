@@ -31,14 +31,14 @@ export class SubmitCall {
     request.downloadResult = payload instanceof Blob;
     await contents.attach(request, payload, signal);
     const timeout = milliseconds("timeout", options.timeout);
-    const deadline = performance.now() + timeout;
+    const deadline = performance.now() + (timeout || Infinity);
     const creates = flag("idempotent", options.idempotent) ? "repeatable" : "once";
     const policy: Policy = {
       taskId,
       task: request,
       signal,
       creates,
-      capMs: timeout || Infinity,
+      deadline,
       single: true,
     };
     const response = await caller.call(policy, ({ signal }) => {

@@ -16,10 +16,10 @@ import { Outbox } from "../grpc/outbox.js";
 import { protectBuffer } from "../grpc/shared-buffer.js";
 import { FRESH_MS, transferMs, type Patience } from "../liveness.js";
 import type { Queue } from "../queue.js";
+import { requireRelease } from "../release.js";
 import { Table } from "../table.js";
 import { after } from "../time.js";
 import { sizeOf } from "./convert.js";
-import { featuresOfStream, missingFeature } from "./features.js";
 import type { Result } from "./info.js";
 
 const FRAME_BYTES = 1 << 20;
@@ -169,6 +169,7 @@ export class SubmitStream {
 
   #begin(limits: ClientLimits | undefined): void {
     if (!limits) throw new Error("the balancer's first frame has no limits");
+    requireRelease(this.owner.url, limits.features);
     this.#limits = limitsOf(limits);
     this.openedAt = performance.now();
     const tickMs = Math.min(Number(limits.heartbeatIntervalMs), 3_600_000) / TICKS_PER_HEARTBEAT;
@@ -242,11 +243,7 @@ export class SubmitStream {
       if (call.settled) continue;
       const { task, deadline } = call;
       const size = sizeOf(task);
-      const refusal =
-        now >= deadline
-          ? expired(call)
-          : (task.key && missingFeature(task, limits.features, this.owner.url)) ||
-            oversize(task, size, limits);
+      const refusal = now >= deadline ? expired(call) : oversize(task, size, limits);
       if (refusal) {
         this.owner.fail(call, refusal);
         continue;
@@ -270,7 +267,6 @@ type Limits = ReturnType<typeof limitsOf>;
 function limitsOf(limits: ClientLimits) {
   return {
     serverId: limits.serverId,
-    features: featuresOfStream(limits),
     answersPings: limits.answersHeartbeats,
     payload: Number(limits.maxPayloadBytes) || Infinity,
     message: Number(limits.maxMessageBytes) || Infinity,

@@ -17,6 +17,7 @@ import { AdminService } from "../gen/server_info_pb.js";
 import { defaultLogger, type Logger } from "../log.js";
 import { onlyNames } from "../names.js";
 import { after } from "../real-time.js";
+import { RELEASE } from "../release.js";
 import { milliseconds, type Duration } from "../time.js";
 import { lend } from "../worker/lend.js";
 import type { HandlerOptions } from "../worker/retries.js";
@@ -32,11 +33,6 @@ import { RecordedTask } from "./recorded.js";
 import { refusal } from "./refusals.js";
 import { ScheduleCalls } from "./schedule-service.js";
 import { TaskCalls } from "./task-service.js";
-
-const FEATURES =
-  "after callbacks error-types failed-retention keep-paused key-filter keys manual output reschedule steps task-filters task-order unique " +
-  "cluster-limits debounce-max function-defaults keep-first key-patterns signals retry-from clean-up omit-result " +
-  "failed-steps step-keys drop-signal repair cluster-views balancing";
 
 /** Enough for a test that relays meanwhile, and below the time limits of test runners. */
 const ARRIVAL_MS = 2000;
@@ -119,7 +115,7 @@ export class FakeClient extends Client {
     );
     const transport = createRouterTransport((router) =>
       refuseAdmin(serveLimits(router))
-        .service(AdminService, { getServerInfo: () => ({ features: FEATURES.split(" ") }) })
+        .service(AdminService, { getServerInfo: () => ({ features: [RELEASE] }) })
         .service(TaskService, new TaskCalls(ledger, handlers, logger).service())
         .service(ScheduleService, new ScheduleCalls(ledger).service()),
     );

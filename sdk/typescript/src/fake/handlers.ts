@@ -24,8 +24,6 @@ import { Runs, type SavedPart } from "./runs.js";
 
 /** A test should not pay a second for each wait for an answer. */
 export const LINGER_ALONE_MS = 50;
-/** Those of `Ack.features` that a run asks for. */
-export const FEATURES = ["wait-order", "begin-again"];
 
 export class Handlers implements Host {
   readonly limits: Host["limits"];
@@ -47,7 +45,7 @@ export class Handlers implements Host {
     { maxPayload, checkReplay }: { maxPayload: number; checkReplay: boolean },
   ) {
     if (checkReplay) this.#checks = new WeakMap();
-    this.limits = { payload: maxPayload, minBlob: Infinity, saves: true, journals: true, features: FEATURES };
+    this.limits = { payload: maxPayload, minBlob: Infinity };
     this.runs = new Runs(ledger, maxPayload);
     ledger.listeners.add((entry) => this.#consider(entry));
   }

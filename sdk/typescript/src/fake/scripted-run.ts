@@ -7,7 +7,7 @@ import { Fail } from "../worker/fail.js";
 import type { SaveRequest } from "../worker/steps/host.js";
 import { Run } from "../worker/steps/run.js";
 import { ErrorClasses } from "../worker/steps/saved-error.js";
-import { FEATURES, LINGER_ALONE_MS } from "./handlers.js";
+import { LINGER_ALONE_MS } from "./handlers.js";
 
 /**
  * Returns a run without a balancer. Its sleeps and timeouts end at once, only the children in `outcomes` ever end, and
@@ -50,8 +50,6 @@ export function scriptedRun(
   return new Run({
     assigned,
     signal,
-    journals: true,
-    features: FEATURES,
     save,
     errors,
     logger: defaultLogger,

@@ -119,27 +119,6 @@ export function fromWire(wire: WireLimits): FunctionLimits {
   return Object.fromEntries(Object.entries(all).filter(([, value]) => value));
 }
 
-/** Returns the features without which a balancer would ignore a part of the limits, each with its options. */
-export function featuresOf(wire: WireLimits): [feature: string, option: string][] {
-  const needs: [used: unknown, feature: string, option: string][] = [
-    [
-      wire.scope || wire.keyOrder || msOf(wire.keyDebounce),
-      "cluster-limits",
-      "scope, keyOrder or keyDebounce",
-    ],
-    [hasPolicy(wire) || msOf(wire.maxWait), "balancing", "balance or maxWait"],
-    [msOf(wire.keyDebounceMax), "debounce-max", "keyDebounceMax"],
-    [wire.onLimit === OnLimit.KEEP_FIRST, "keep-first", 'onLimit "keep-first"'],
-    [wire.keyMaxRunningFor.length + wire.keyRateFor.length, "key-patterns", "a limit for a pattern"],
-    [
-      wire.defaultMaxAttempts || msOf(wire.defaultAttemptTimeout) || msOf(wire.defaultRetention),
-      "function-defaults",
-      "the defaults of a function",
-    ],
-  ];
-  return needs.filter(([used]) => used).map(([, feature, option]) => [feature, option]);
-}
-
 function hasPolicy({ balance }: WireLimits): boolean {
   return balance !== Balance.UNSPECIFIED && balance !== Balance.ROUND_ROBIN;
 }

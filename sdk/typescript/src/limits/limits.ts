@@ -6,7 +6,7 @@ import { checkNames } from "../client/names.js";
 import type { CallOptions } from "../client/options.js";
 import type { TypedFunction } from "../content.js";
 import { AdminService } from "../gen/reparto/v1/admin_pb.js";
-import { featuresOf, fromWire, toWire } from "./convert.js";
+import { fromWire, toWire } from "./convert.js";
 import type { FunctionLimits } from "./function-limits.js";
 
 export type Fn = string | Pick<TypedFunction<unknown, unknown>, "name">;
@@ -34,10 +34,9 @@ export class Limits {
   async set(fn: Fn, limits: FunctionLimits, options: CallOptions = {}): Promise<void> {
     checkNames.whole(options);
     const request = { function: nameOf(fn), limits: toWire(limits) };
-    await this.#caller.call({ signal: options.signal, single: true }, async (call) => {
-      for (const [feature, option] of featuresOf(request.limits)) await this.#caller.require(feature, option);
-      return this.#service.setFunctionLimits(request, call);
-    });
+    await this.#caller.call({ signal: options.signal, single: true }, (call) =>
+      this.#service.setFunctionLimits(request, call),
+    );
   }
 
   /** Returns the limits that are in force, as `set` takes them. It needs the right to observe. */

@@ -75,10 +75,9 @@ export class Schedules {
     const { signal, keepPaused, ifVersion } = options;
     const schedule = await scheduleOf(definition);
     const request = { schedule, keepPaused: flag("keepPaused", keepPaused), ifVersion: versionOf(ifVersion) };
-    const response = await this.#caller.call({ signal, task: schedule.task, single: true }, async (call) => {
-      if (request.keepPaused) await this.#caller.require("keep-paused", "the option keepPaused");
-      return this.#service.putSchedule(request, call);
-    });
+    const response = await this.#caller.call({ signal, task: schedule.task, single: true }, (call) =>
+      this.#service.putSchedule(request, call),
+    );
     return infoOf(response.schedule!);
   }
 

@@ -31,10 +31,5 @@ export function noteProgress(job: Job, request: SaveRequest, answer: Promise<Sav
 }
 
 function asAssigned({ assigned }: Job): number {
-  if (assigned.countedAttempt) return assigned.countedAttempt;
-  // An older balancer counts only assignments, of which each sleep, receive and child may have taken one.
-  const waits =
-    assigned.steps.filter(({ slept, received }) => slept || received).length +
-    assigned.inputs.filter(({ name }) => name).length;
-  return Math.max(assigned.attempt - waits, 1);
+  return Math.max(assigned.countedAttempt, 1);
 }

@@ -68,8 +68,8 @@ export function tooLarge(size: number, limit: number): Fail {
   return new Fail("RESULT_TOO_LARGE", `the result has ${size} bytes; at most ${limit} are allowed: ${cure}`);
 }
 
-/** Returns the error for a task from a balancer that does not know the worker's limit. */
+/** Returns the error for a task that exceeds the worker's limit. */
 export function overLimit(size: number, limit: bigint): Fail {
-  const message = `the payload has ${size} bytes, and the worker's maxPayload is ${limit}: update the balancer`;
+  const message = `the payload has ${size} bytes, and the worker's maxPayload is ${limit}`;
   return new Fail("PAYLOAD_TOO_LARGE_FOR_WORKER", message);
 }

@@ -37,16 +37,16 @@ export class Task<T = unknown> extends Content<T> {
   /** Whether a failure now uses up `maxAttempts`, unless a new step or child has reset the count. */
   readonly lastAttempt: boolean;
   readonly metadata: Readonly<Record<string, string>>;
-  /** The tenant, user or account that the task is for. Empty if it has none, or the balancer is too old. */
+  /** The tenant, user or account that the task is for. Empty if it has none. */
   readonly key: string;
-  /** 1 (urgent) to 5 (idle). 0 if the balancer is too old to send it. */
+  /** 1 (urgent) to 5 (idle). */
   readonly priority: number;
   /**
    * The verified caller to whom the task belongs: a principal such as "shop", or one of its end users such as
-   * "app/alice". Empty if the balancer identifies no callers, or is older than 0.7.0.
+   * "app/alice". Empty if the balancer identifies no callers.
    */
   readonly owner: string;
-  /** When the task was stored. Absent if it is not, or the balancer is too old. */
+  /** When the task was stored. Absent if it is not. */
   readonly enqueuedAt: Date | undefined;
   /** The outcomes of the tasks that this one has waited for, in the order of its `after`. */
   readonly inputs: readonly Input[];

@@ -128,13 +128,7 @@ export type Outcome = Partial<Pick<TaskResult, "result" | "resultRef" | "failure
 
 /** What receives the outcome and the output of a job: the pool, or in a child process its parent. */
 export interface Host {
-  readonly limits: {
-    payload: number;
-    minBlob: number;
-    saves: boolean;
-    journals: boolean;
-    features?: readonly string[];
-  };
+  readonly limits: { payload: number; minBlob: number };
   /** After a PANIC the process ends, and with it the handler. */
   readonly endsProcess?: boolean;
   /** Only the first outcome of a job counts. */

@@ -33,8 +33,7 @@ export interface Sink {
 export function warnOfDroppedData(name: string, logger: Logger): void {
   const message =
     `${name}: emitted data reaches nobody, since a submitted task has no output: ` +
-    "to stream, call it with client.stream or 'reparto submit --stream', or start it with run or enqueue; " +
-    "if you already do, update the balancer";
+    "to stream, call it with client.stream or 'reparto submit --stream', or start it with run or enqueue";
   warnOnce(`emit ${name}`, message, logger);
 }
 

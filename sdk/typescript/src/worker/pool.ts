@@ -1,7 +1,6 @@
 import { create } from "@bufbuild/protobuf";
 import { abortable } from "../abort.js";
 import { EMPTY } from "../content.js";
-import { warnOnce } from "../doubts.js";
 import {
   RunningTaskSchema,
   type Ack,
@@ -17,7 +16,7 @@ import type { Logger } from "../log.js";
 import { Queue } from "../queue.js";
 import { Table } from "../table.js";
 import { logEnd } from "./failure-log.js";
-import { failureOf, isSnooze, tooLarge } from "./failure.js";
+import { failureOf, tooLarge } from "./failure.js";
 import { Cancelled } from "./handler.js";
 import { Job, type Host, type Outcome } from "./job.js";
 import { JobOutput, warnOfDroppedData } from "./output.js";
@@ -63,8 +62,6 @@ export class Pool implements Host {
   #finished = new Queue<Job>();
   #running = 0;
   #unfinished = 0;
-  #keepsAnswers = true;
-  #snoozes = false;
   #savesFirst = false;
   #turnEndsAt?: number;
   #starting = false;
@@ -193,11 +190,6 @@ export class Pool implements Host {
     job.finish(outcome);
     this.saves.forget(job);
     this.#runningSteps.forget(job);
-    if (!this.#snoozes && isSnooze(outcome.failure)) {
-      const message =
-        "the balancer is too old for a snooze, and assigns the task again within 10 s: update it";
-      warnOnce("snooze", message, this.size.logger);
-    }
     this.#watchers.get(job)?.forEach((resolve) => resolve());
     this.#watchers.delete(job);
     this.#unfinished--;
@@ -309,8 +301,6 @@ export class Pool implements Host {
     this.limits = limitsOf(ack);
     this.saves.rewind();
     this.#runningSteps.rewind();
-    this.#keepsAnswers = ack.acknowledgesResults;
-    this.#snoozes = ack.snoozes;
     this.#finished = new Queue();
     for (const job of this.#jobs.values()) {
       job.output?.rewind();
@@ -325,11 +315,11 @@ export class Pool implements Host {
     let room = Math.min(FRAME_BYTES, this.limits.message);
     // A large save or answer needs an empty frame, so the two take turns to be first.
     this.#savesFirst = !this.#savesFirst;
-    if (this.saves.due && this.#savesFirst) room = this.saves.fill(frame, room, this.limits);
+    if (this.saves.due && this.#savesFirst) room = this.saves.fill(frame, room, this.limits.message);
     // Answers come before output, so that it can't delay other tasks. Then those that waited for their output.
     room = this.#fillAnswers(frame, room);
     if (this.#withOutput.size > 0) room = this.#fillAnswers(frame, this.#fillOutput(frame, room));
-    if (this.saves.due && frame.saves.length === 0) room = this.saves.fill(frame, room, this.limits);
+    if (this.saves.due && frame.saves.length === 0) room = this.saves.fill(frame, room, this.limits.message);
     this.#runningSteps.fill(frame, room, this.limits.frameTasks);
   }
 
@@ -352,7 +342,6 @@ export class Pool implements Host {
       if (job.output) answer.outputItems = BigInt(job.output.last);
       taskResults.push(answer);
       job.state = "sent";
-      if (!this.#keepsAnswers) this.#jobs.delete(answer.token);
     }
     return room;
   }
@@ -401,9 +390,6 @@ export class Pool implements Host {
 function limitsOf(ack: Ack | undefined) {
   const limits = ack?.limits;
   return {
-    saves: !!ack?.saves,
-    journals: !!ack?.journals,
-    features: ack?.features ?? [],
     payload: Number(limits?.maxPayloadBytes) || 3 << 20,
     message: Number(limits?.maxMessageBytes) || 4 << 20,
     minBlob: Number(limits?.minBlobBytes) || Infinity,

@@ -50,8 +50,8 @@ parentPort!.on("message", async ({ endpoint, stallTimeout, port }: RelayRequest)
     }
     post({ kind: "end" });
   } catch (error) {
-    const { code, reason, message } = fromCall(error);
-    post({ kind: "error", code, reason, message });
+    const { code, reason, message, metadata } = fromCall(error);
+    post({ kind: "error", code, reason, message, metadata });
   } finally {
     clearInterval(heartbeats);
     outbox.close();

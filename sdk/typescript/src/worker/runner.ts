@@ -3,6 +3,7 @@ import { create } from "@bufbuild/protobuf";
 import { Code } from "@connectrpc/connect";
 import { pause } from "../abort.js";
 import { RegisterSchema, type Ack, type Register } from "../gen/reparto/v1/worker_pb.js";
+import { isTooOld } from "../release.js";
 import type { Settings } from "./options.js";
 import { serving } from "./elsewhere.js";
 import type { Pool } from "./pool.js";
@@ -18,6 +19,8 @@ const GRACE_MS = 1000;
 /** How long a stopping worker without a drainTimeout dials only to deliver results. */
 const DELIVERY_MS = 10_000;
 const STOPPING_REDIAL_MS = 1000;
+/** The pause between the questions to a balancer that is too old. */
+const UPGRADE_MS = 2000;
 
 function nameOf({ url, address }: Settings["endpoint"]): string {
   return address ? `${url} (${address})` : url;
@@ -36,6 +39,8 @@ export class Runner {
   #session?: Session;
   /** Why the worker is not registered; undefined while it is. */
   #unreachable?: Error;
+  /** The log says that the balancer is too old, and the worker has not registered since. */
+  #awaitsUpgrade = false;
   /** The worker is registered at this moment. */
   connected = false;
   onRegistered = () => {};
@@ -112,7 +117,7 @@ export class Runner {
     while (!this.#drained) {
       if (this.#ended.signal.aborted) throw this.#unanswered("drainTimeout has passed");
       if (performance.now() > deliverBy) throw this.#unanswered("the balancer can't be reached");
-      this.#session = new Session(this.#pool, {
+      this.#session = new Session(this.settings.endpoint.url, this.#pool, {
         register: () => this.#register(),
         onAck: (ack) => this.#onAck(ack),
         around: this.aroundSession,
@@ -123,14 +128,25 @@ export class Runner {
       this.connected = false;
       if (this.#drained || this.#ended.signal.aborted) continue;
       this.#unreachable = ending.error;
-      if (this.#refusals.isFinal(ending, performance.now())) throw ending.error;
+      const tooOld = isTooOld(ending.error);
+      if (!tooOld && this.#refusals.isFinal(ending, performance.now())) throw ending.error;
       if (ending.error.code === Code.ResourceExhausted && !ending.error.reason && !ending.ack)
         this.#pool.shrinkClaims();
       const onlyDelivers = stopping.aborted && this.#pool.unfinished === 0 && !this.settings.drainTimeout;
       deliverBy =
         onlyDelivers && !ending.ack ? Math.min(deliverBy, performance.now() + DELIVERY_MS) : Infinity;
-      await this.#pauseAfter(ending);
+      await (tooOld ? this.#awaitUpgrade(ending) : this.#pauseAfter(ending));
     }
+  }
+
+  async #awaitUpgrade(ending: Ending): Promise<void> {
+    const stopping = this.#stopping.signal;
+    if (!this.#awaitsUpgrade) this.settings.logger.warn(ending.error.message);
+    this.#awaitsUpgrade = true;
+    // The next connection may reach a new balancer, in time to claim the tasks there.
+    const redialMs = this.#pool.held > 0 ? this.#redial.next(ending, performance.now(), true) : Infinity;
+    const ms = Math.min(redialMs, stopping.aborted ? STOPPING_REDIAL_MS : UPGRADE_MS);
+    await pause(ms, stopping.aborted ? this.#ended.signal : stopping);
   }
 
   async #pauseAfter(ending: Ending): Promise<void> {
@@ -180,6 +196,7 @@ export class Runner {
     const { id, endpoint, logger } = this.settings;
     this.connected = true;
     this.#unreachable = undefined;
+    this.#awaitsUpgrade = false;
     this.onRegistered();
     this.#watchdog.heartbeatMs = heartbeatMs(ack);
     logger.info(`worker ${id} is registered at ${nameOf(endpoint)} for ${this.#watchdog.names.join(", ")}`);

@@ -13,6 +13,7 @@ import {
   type WorkResponse,
 } from "../gen/reparto/v1/worker_pb.js";
 import { Outbox } from "../grpc/outbox.js";
+import { requireRelease } from "../release.js";
 import { after } from "../time.js";
 import { Contact } from "./contact.js";
 import { cancelElsewhere } from "./elsewhere.js";
@@ -64,6 +65,7 @@ export class Session {
   #cancelTimeout?: () => void;
 
   constructor(
+    private readonly url: string,
     private readonly pool: Pool,
     private readonly hooks: SessionHooks,
   ) {}
@@ -108,6 +110,8 @@ export class Session {
   }
 
   #receive(frame: WorkResponse, lagMs?: number): void {
+    // A proxy may have hidden GetServerInfo.
+    if (this.#phase !== "working" && frame.ack) requireRelease(this.url, frame.ack.features);
     this.#ticksSinceReceived = 0;
     this.pool.acknowledge(frame.ackedTokens);
     this.pool.acknowledgeOutput(frame.outputAcks);

@@ -42,7 +42,7 @@ export async function serveParent(
 
 /** The parent, as a child sees it. It sends one job at a time. */
 class Parent implements Host, Sink {
-  limits = { payload: 0, minBlob: Infinity, saves: false, journals: false };
+  limits = { payload: 0, minBlob: Infinity };
   readonly endsProcess = true;
   readonly #signalled = new AbortController();
   readonly stopping = this.#signalled.signal;

@@ -83,7 +83,7 @@ export interface StepKeys {
   /**
    * Returns an idempotency key for the innermost step whose function runs: 32 hex digits. It stays the same across
    * crashes, tries and retries, and changes with `fromName` and for a new task with an old ID. It throws INVALID_STEP
-   * outside a step, and FEATURE_MISSING if the balancer is too old.
+   * outside a step.
    */
   readonly stepKey: () => string;
 }

@@ -123,14 +123,6 @@ export function invalidValue(name: string, cause: unknown): Fail {
   return new Fail("STEP_VALUE_INVALID", `invalid value of ${quote(name)}: ${messageOf(cause)}`, { cause });
 }
 
-export function tooOld(): Fail {
-  return new Fail("FEATURE_MISSING", "the balancer is too old for steps and children: update it");
-}
-
-export function lacks(feature: string, what: string): Fail {
-  return new Fail("FEATURE_MISSING", `the balancer is too old for ${what} (feature "${feature}"): update it`);
-}
-
 export function notDurable(): Fail {
   return new Fail("NOT_DURABLE", "a submitted task can't save steps or start children: enqueue it");
 }

@@ -49,10 +49,6 @@ export interface RunHost {
   keepFailures?: boolean;
   /** Why the task can't save anything. */
   unable?: Error;
-  /** The balancer stores a journal. */
-  journals?: boolean;
-  /** As `Ack.features`. */
-  features?: readonly string[];
   /** The definition of the handler's function, if it has one. */
   typed?: TypedFunction<unknown, unknown>;
   /** It need not settle once the signal has aborted. */

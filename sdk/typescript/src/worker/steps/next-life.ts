@@ -4,20 +4,19 @@ import { create } from "@bufbuild/protobuf";
 import { payloadOf } from "../../client/convert.js";
 import { Content, EMPTY } from "../../content.js";
 import { BeginAgainSchema } from "../../gen/reparto/v1/worker_pb.js";
-import { converting, lacks } from "./errors.js";
+import { converting } from "./errors.js";
 import type { RunHost, SaveRequest } from "./host.js";
 
 /** What a handler has passed to `beginAgain`. */
 export class NextLife {
   readonly #payload: Uint8Array | Blob;
 
-  /** Throws if the balancer is too old, or the input can't be encoded. */
+  /** Throws if the input can't be encoded. */
   constructor(
     private readonly host: RunHost,
     input: unknown,
     private readonly undelivered: string[],
   ) {
-    if (!host.features?.includes("begin-again")) throw lacks("begin-again", "beginAgain");
     const fn = host.typed ?? host.assigned.function;
     const isEmpty = input === undefined && !host.typed;
     this.#payload = isEmpty ? EMPTY : converting("beginAgain", () => payloadOf(fn, input));

@@ -26,7 +26,6 @@ export class Polls {
 
   /** Resolves with the end of each, or 0 if it is not over; with nothing if the balancer can't tell. */
   async ends(questions: readonly Question[]): Promise<bigint[] | undefined> {
-    if (!this.#isKnown) return undefined;
     const ends: bigint[] = [];
     for (const poll of batchesOf(questions)) {
       const answers = await this.#send(poll);
@@ -45,7 +44,7 @@ export class Polls {
   /** Wakes the call of a wait soon after that has ended, until `unwatch`. One poll serves all waits. */
   watch(wait: Wait): void {
     this.#watched.add(wait);
-    if (this.#isKnown) this.#cancelTick ??= after(INTERVAL_MS, () => void this.#tick());
+    this.#cancelTick ??= after(INTERVAL_MS, () => void this.#tick());
   }
 
   unwatch(wait: Wait): void {
@@ -53,10 +52,6 @@ export class Polls {
     if (this.#watched.size > 0) return;
     this.#cancelTick?.();
     this.#cancelTick = undefined;
-  }
-
-  get #isKnown(): boolean {
-    return !!this.run.host.features?.includes("wait-order");
   }
 
   async #tick(): Promise<void> {
@@ -73,8 +68,8 @@ export class Polls {
     const { host, closed } = this.run;
     while (!closed.aborted) {
       const answer = await abortable(host.save({ poll }), host.signal).catch(() => undefined);
-      const { retryAfterMs, reason } = answer?.error ?? {};
-      if (!retryAfterMs || reason === "FEATURE_MISSING") return answer?.endUs ?? [];
+      const retryAfterMs = answer?.error?.retryAfterMs;
+      if (!retryAfterMs) return answer?.endUs ?? [];
       await pause(Number(retryAfterMs), closed);
     }
     return [];

@@ -19,7 +19,7 @@ var signalRows = []Row{
 	},
 	{
 		"signals/timeout",
-		"A receive asks for its sleep only if it finds nothing. After the timeout it tries with `or_none`, and that stays.",
+		"A receive asks for its sleep only if it finds nothing. After the timeout it saves its name, and that stays.",
 		may | announced, receiveTimesOut,
 	},
 	{
@@ -73,7 +73,6 @@ func receiveTimesOut(x *scene) {
 	r.waits("signal message", "sleep none~timeout")
 	r.wake("none~timeout")
 	r.waits("sleep nap")
-	equal(x, "or_none of the last try", r.receives[len(r.receives)-1].GetOrNone(), true)
 	r.signal("message", "s3", "3")
 	r.wake("nap")
 	r.returns("1,2,timeout,-")

@@ -2,7 +2,6 @@ package link
 
 import (
 	"log/slog"
-	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -12,7 +11,6 @@ import (
 	linkpb "reparto/gen/reparto/link/v1"
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/test/testkit"
-	"reparto/internal/wire/feature"
 )
 
 func TestLink_PeerIsOlderThanTheFloor_ExchangesNoTasksUntilItIsUpgraded(t *testing.T) {
@@ -45,17 +43,17 @@ func TestLink_PeerIsOlderThanTheFloor_ExchangesNoTasksUntilItIsUpgraded(t *testi
 			time.Sleep(reportInterval)
 		}
 
-		ofTen := slices.DeleteFunc(slices.Clone(feature.OfWorkers), func(name string) bool { return name == "forward" })
-		converse(1, ofTen)
-		converse(2, ofTen)
+		ofSix := []string{"signals", "clean-up", "omit-result", "receive-any", "wait-order", "begin-again"}
+		converse(1, ofSix)
+		converse(2, ofSix)
 		if answers.Load() != 0 || tasks.Load() != 0 {
 			t.Errorf("the old peer got %d answers and %d tasks", answers.Load(), tasks.Load())
 		}
-		if got := strings.Count(log.String(), "older than 0.11.0"); got != 1 {
+		if got := strings.Count(log.String(), "older than 0.7.0"); got != 1 {
 			t.Errorf("the log names the cause %d times:\n%s", got, log.String())
 		}
 
-		converse(3, feature.OfWorkers)
+		converse(3, append(ofSix, "unique")) // as 0.11.0 does
 		if answers.Load() != 1 || tasks.Load() != 1 {
 			t.Errorf("the upgraded peer got %d answers and %d tasks", answers.Load(), tasks.Load())
 		}

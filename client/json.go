@@ -4,6 +4,8 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+
+	"reparto/internal/wire/argument"
 )
 
 // SubmitJSON submits t with in, encoded as JSON, as its payload, and decodes the result
@@ -12,7 +14,7 @@ import (
 //
 //	thumb, err := client.SubmitJSON[Thumb](ctx, c, client.Task{Function: "resize"}, Image{URL: url})
 func SubmitJSON[Out any](ctx context.Context, c *Client, t Task, in any) (out Out, err error) {
-	if t.Payload, err = json.Marshal(in); err != nil {
+	if t.Payload, err = argument.Encode(in); err != nil {
 		return out, fmt.Errorf("encode the payload of %s: %w", t.Function, err)
 	}
 	got, err := c.Submit(ctx, t)

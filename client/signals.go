@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"time"
@@ -16,6 +15,8 @@ import (
 	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/wire/convert"
+
+	"reparto/internal/wire/argument"
 )
 
 // Signal is a value for the handler of an enqueued task, which takes it with worker.Receive.
@@ -104,7 +105,7 @@ func (c *Client) SendJSON(ctx context.Context, taskID string, s Signal, value an
 	if s.Value != nil {
 		return Sent{ID: s.ID}, errors.New("the signal has two values: leave Signal.Value out, or use Send")
 	}
-	if s.Value, err = json.Marshal(value); err != nil {
+	if s.Value, err = argument.Encode(value); err != nil {
 		return Sent{ID: s.ID}, fmt.Errorf("encode the signal %s: %w", s.Name, err)
 	}
 	return c.Send(ctx, taskID, s)

@@ -2,10 +2,11 @@ package worker
 
 import (
 	"context"
-	"encoding/json"
 
 	"reparto/gen/reason"
 	"reparto/worker/internal/steps"
+
+	"reparto/internal/wire/argument"
 )
 
 // BeginAgain starts the handler afresh with a new payload, under the task's ID. A handler that loops for long calls it
@@ -28,7 +29,7 @@ func BeginAgain(ctx context.Context, payload []byte) error {
 
 // BeginAgainJSON is BeginAgain for a handler whose payload is JSON.
 func BeginAgainJSON(ctx context.Context, payload any) error {
-	encoded, err := json.Marshal(payload)
+	encoded, err := argument.Encode(payload)
 	if err != nil {
 		return steps.Misuse(steps.BeginAgainName, reason.StepValueInvalid, "the payload can't be encoded: "+err.Error())
 	}

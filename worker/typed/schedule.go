@@ -2,10 +2,10 @@ package typed
 
 import (
 	"context"
+	"fmt"
 	"strings"
 
 	"reparto/client/schedules"
-	"reparto/internal/wire/warn"
 )
 
 // Schedule says when a function runs: it needs Every or Cron. Its Task may have further options.
@@ -16,7 +16,7 @@ type Schedule = schedules.Schedule
 // operator has paused stays paused.
 //
 // It replaces the schedule with the same ID, which is the job's name by default, with ":" for "/". So a second
-// schedule of one job needs an ID of its own, and the client logs a warning if it has none. A schedule outlives the
+// schedule of one job needs an ID of its own, and gets an error if it has none. A schedule outlives the
 // program; package client/schedules deletes it.
 func (j Job[In]) Schedule(ctx context.Context, c *Client, in In, s Schedule) error {
 	t, err := j.Task(ctx, c, in, optionsOf(s.Task))
@@ -39,21 +39,29 @@ func (f Function[In, Out]) Schedule(ctx context.Context, c *Client, in In, s Sch
 }
 
 func put(ctx context.Context, c *Client, s Schedule, t Options) error {
-	stored, given, hasOwnID := schedules.New(c), fingerprintOf(s, t), s.ID != ""
-	if !hasOwnID {
-		s.ID = strings.ReplaceAll(t.Function, "/", ":")
-		defaultIDs.forgetDeleted(ctx, stored, s.ID, given)
-	}
+	stored, hasOwnID, ownMetadata := schedules.New(c), s.ID != "", s.Task.Metadata
 	s.KeepPaused, s.Task = true, scheduledTask(t)
-	if _, err := stored.Put(ctx, s); err != nil {
-		return err
-	}
 	if hasOwnID {
 		defaultIDs.forget(s.ID)
-	} else if defaultIDs.record(s.ID, given) {
-		warn.Of(c).ScheduleReplaced(t.Function, s.ID)
+		_, err := stored.Put(ctx, s)
+		return err
 	}
-	return nil
+	s.ID = strings.ReplaceAll(t.Function, "/", ":")
+	given := s
+	given.Task.Metadata = ownMetadata // middleware may add a trace ID, which differs each time
+	replaces, err := defaultIDs.wouldReplace(ctx, stored, given)
+	if err != nil {
+		return err
+	}
+	if replaces {
+		return fmt.Errorf("this program has already put another schedule of %s under the ID %q: "+
+			"give each schedule its own Schedule.ID, or give that ID to replace it", t.Function, s.ID)
+	}
+	info, err := stored.Put(ctx, s)
+	if err == nil {
+		defaultIDs.record(given, info.Schedule)
+	}
+	return err
 }
 
 func optionsOf(t schedules.Task) Options {

@@ -26,6 +26,8 @@ import (
 	"reparto/client"
 	"reparto/internal/wire/warn"
 	"reparto/worker"
+
+	"reparto/internal/wire/argument"
 )
 
 // Function is a function that takes an In and returns an Out.
@@ -124,7 +126,7 @@ func (f Function[In, Out]) encode(in In, function string, payload []byte) ([]byt
 	if function != "" && function != f.name || len(payload) > 0 {
 		return nil, fmt.Errorf("the task for %s has a function or a payload of its own: leave both empty", f.name)
 	}
-	encoded, err := json.Marshal(in)
+	encoded, err := argument.Encode(in)
 	if err != nil {
 		return nil, fmt.Errorf("encode the payload of %s: %w", f.name, err)
 	}

@@ -73,7 +73,7 @@ func TestEnqueue_IDOfACancelledJob_WarnsOnce(t *testing.T) {
 	}
 }
 
-func TestSchedule_SecondUnderTheDefaultID_Warns(t *testing.T) {
+func TestSchedule_SecondUnderTheDefaultID_IsRefused(t *testing.T) {
 	addRequestID := func(_ context.Context, o *client.Outgoing) { o.Metadata["request"] = rand.Text() }
 	w, ctx := newWarned(t, client.WithMiddleware(addRequestID)), t.Context()
 	shops, hourly := typed.DefineJob[string]("sync/shops"), typed.Schedule{Every: time.Hour}
@@ -83,13 +83,25 @@ func TestSchedule_SecondUnderTheDefaultID_Warns(t *testing.T) {
 	w.ok(nil, shops.Schedule(ctx, w.Client, "secret 3", typed.Schedule{ID: "own", Every: time.Hour}))
 	w.ok(nil, schedules.New(w.Client).Delete(ctx, "sync:shops"))
 	w.ok(nil, shops.Schedule(ctx, w.Client, "secret 4", hourly))
-	w.want()
 
-	w.ok(nil, shops.Schedule(ctx, w.Client, "secret 5", hourly))
 	stock := typed.Define[int, int]("stock")
 	w.ok(nil, stock.Schedule(ctx, w.balancer.Client(), 1, hourly))
-	w.ok(nil, stock.Schedule(ctx, w.Client, 1, typed.Schedule{Cron: []string{"@daily"}}))
-	w.want("function=sync/shops schedule_id=sync:shops", "function=stock")
+	for _, err := range []error{
+		shops.Schedule(ctx, w.Client, "secret 5", hourly),
+		stock.Schedule(ctx, w.Client, 1, typed.Schedule{Cron: []string{"@daily"}}),
+	} {
+		if err == nil || !strings.Contains(err.Error(), "its own Schedule.ID") {
+			t.Errorf("a second schedule: %v", err)
+		}
+	}
+	if first, err := schedules.New(w.Client).Get(ctx, "sync:shops"); string(first.Task.Payload) != `"secret 4"` {
+		t.Errorf("the first schedule has become %+v; error %v", first, err)
+	}
+
+	w.ok(nil, shops.Schedule(ctx, w.Client, "secret 6", typed.Schedule{ID: "sync:shops", Every: time.Hour}))
+	other := newWarned(t) // as in another test of the same process
+	w.ok(nil, stock.Schedule(ctx, other.Client, 2, hourly))
+	w.want()
 }
 
 func TestDeleteTasks_OnlyUnfinishedJobs_Warns(t *testing.T) {

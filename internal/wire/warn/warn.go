@@ -51,12 +51,6 @@ func (l *Log) Enqueued(function string, answer *pb.Enqueued) {
 		"do", "use a new ID, or delete that task first; to run it again now, retry it")
 }
 
-// ScheduleReplaced warns that a schedule has overwritten a different one, because both have the same default ID.
-func (l *Log) ScheduleReplaced(function, id string) {
-	l.write("a schedule has replaced a different one that this process put under the same default ID", function,
-		"schedule_id", id, "do", "give each schedule its own Schedule.ID")
-}
-
 // OnlyUnfinished is the warning for a bulk delete that has matched only unfinished tasks, which can't be deleted.
 const OnlyUnfinished = "nothing is deleted: the filter selects only unfinished tasks"
 

@@ -22,6 +22,8 @@ type Blob struct {
 	Used bool `json:"used"`
 	// KeepUntil is when it may be deleted if the task does not exist by then.
 	KeepUntil time.Time `json:"keep_until"`
+	// Foreign means that it was uploaded for another store of tasks, so only CollectForeignBlobs deletes it.
+	Foreign bool `json:"foreign"`
 }
 
 // Blobs yields the objects in the balancer's blob store, ordered by key, which begins with the
@@ -35,6 +37,7 @@ func (a *Admin) Blobs(ctx context.Context) iter.Seq2[Blob, error] {
 	}, func(b *pb.StoredBlob) Blob {
 		return Blob{
 			Key: b.GetKey(), Size: b.GetSizeBytes(), Created: convert.Time(b.GetCreateTime()), TaskID: b.GetTaskId(), Used: b.GetUsed(), KeepUntil: convert.Time(b.GetKeepUntil()),
+			Foreign: b.GetForeign(),
 		}
 	})
 }
@@ -45,12 +48,28 @@ type Collected struct {
 	Bytes     int64 `json:"bytes"`
 	KeptBlobs int64 `json:"kept_blobs"`
 	KeptBytes int64 `json:"kept_bytes"`
+	// ForeignBlobs are those of KeptBlobs that stay only because they belong to another store.
+	ForeignBlobs int64 `json:"foreign_blobs"`
+	ForeignBytes int64 `json:"foreign_bytes"`
 }
 
 // CollectBlobs deletes the objects that belong to no task any more, and returns their number.
 // The balancer does so by itself from time to time. With dryRun it deletes nothing.
 func (a *Admin) CollectBlobs(ctx context.Context, dryRun bool) (Collected, error) {
+	return a.collectBlobs(ctx, &pb.CollectBlobsRequest{DryRun: dryRun})
+}
+
+// CollectForeignBlobs is like CollectBlobs, but also deletes the objects of other stores. Call it only if no other store
+// uses the blob store any more.
+func (a *Admin) CollectForeignBlobs(ctx context.Context, dryRun bool) (Collected, error) {
+	return a.collectBlobs(ctx, &pb.CollectBlobsRequest{DryRun: dryRun, Foreign: true})
+}
+
+func (a *Admin) collectBlobs(ctx context.Context, req *pb.CollectBlobsRequest) (Collected, error) {
 	resp := &pb.CollectBlobsResponse{}
-	err := a.client.Invoke(ctx, pb.PayloadService_CollectBlobs_FullMethodName, &pb.CollectBlobsRequest{DryRun: dryRun}, resp)
-	return Collected{Blobs: resp.GetBlobs(), Bytes: resp.GetBytes(), KeptBlobs: resp.GetKeptBlobs(), KeptBytes: resp.GetKeptBytes()}, err
+	err := a.client.Invoke(ctx, pb.PayloadService_CollectBlobs_FullMethodName, req, resp)
+	return Collected{
+		Blobs: resp.GetBlobs(), Bytes: resp.GetBytes(), KeptBlobs: resp.GetKeptBlobs(), KeptBytes: resp.GetKeptBytes(),
+		ForeignBlobs: resp.GetForeignBlobs(), ForeignBytes: resp.GetForeignBytes(),
+	}, err
 }

@@ -9,12 +9,13 @@ import (
 // Scope is where the limits of a function hold.
 type Scope int32
 
+// Without a scope, limits hold as with ScopeBalancer, and a cluster refuses KeepLatest.
 const (
-	// ScopeBalancer lets each balancer apply the limits to its own tasks.
-	ScopeBalancer Scope = iota
+	// ScopeBalancer lets each balancer apply the limits to its own tasks. FunctionLimits returns it as the zero value.
+	ScopeBalancer Scope = 2
 	// ScopeCluster applies them to all balancers that share the store together. One of these then
 	// holds all tasks of the function.
-	ScopeCluster
+	ScopeCluster Scope = 1
 )
 
 // MarshalText returns the API's name of the value, such as CLUSTER.

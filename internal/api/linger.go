@@ -9,10 +9,14 @@ import (
 // the time for which outcomes are kept: a client that returns must find the outcome.
 const maxLinger = time.Hour
 
+// LongestLinger returns how long a submitted task may go on without its client. A call with an idempotency key does so,
+// since its caller repeats it after a timeout.
+func (s *Tasks) LongestLinger() time.Duration { return max(min(s.limits.KeepFor, maxLinger), 0) }
+
 // CheckLinger checks how long a submitted task with this ID shall go on without its
 // client. The error can be returned to the peer.
 func (s *Tasks) CheckLinger(linger time.Duration, id string) error {
-	most := min(s.limits.KeepFor, maxLinger)
+	most := s.LongestLinger()
 	switch {
 	case linger == 0:
 		return nil

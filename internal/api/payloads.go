@@ -30,7 +30,7 @@ const downloadTime = 12 * time.Hour
 
 func (s *Payloads) PrepareUpload(ctx context.Context, req *pb.PrepareUploadRequest) (*pb.PrepareUploadResponse, error) {
 	caller := admission.From(ctx)
-	r := payloads.Request{Principal: caller.Owner(), Limit: caller.BlobBytes(), TaskID: req.GetTaskId()}
+	r := payloads.Request{Principal: caller.Owner(), Limit: caller.BlobBytes(), TaskID: req.GetTaskId(), Result: req.GetResult()}
 	if err := task.CheckFunction(req.GetFunction()); err != nil {
 		return nil, Refuse(err)
 	}
@@ -199,6 +199,8 @@ func (s *Payloads) accept(ctx context.Context, t *task.Task, u *task.Upload) err
 	var deadline time.Time
 	if t.Durable == nil {
 		deadline = t.Deadline
+	} else if err := s.opt.Payloads.MayStore(ctx, *u); err != nil {
+		return Refuse(err)
 	}
 	if _, err := s.opt.Payloads.Accept(ctx, *u, t.Owner, t.ID, deadline); err != nil {
 		err = s.blobError(ctx, err)
@@ -315,6 +317,7 @@ func (s *Payloads) ListBlobs(ctx context.Context, req *pb.ListBlobsRequest) (*pb
 		}
 		resp.Blobs = append(resp.Blobs, &pb.StoredBlob{
 			Key: e.Key, SizeBytes: e.Size, CreateTime: moment(e.Created), TaskId: e.TaskID, Used: e.Used, KeepUntil: moment(e.KeepUntil),
+			Foreign: e.Foreign,
 		})
 	}
 	return resp, nil
@@ -324,9 +327,12 @@ func (s *Payloads) CollectBlobs(ctx context.Context, req *pb.CollectBlobsRequest
 	if s.opt.Payloads == nil {
 		return nil, Refuse(errNoBlobs)
 	}
-	c, err := s.opt.Payloads.Collect(ctx, req.GetDryRun())
+	c, err := s.opt.Payloads.Collect(ctx, payloads.CollectOptions{DryRun: req.GetDryRun(), Foreign: req.GetForeign()})
 	if err != nil {
 		return nil, s.blobError(ctx, err)
 	}
-	return &pb.CollectBlobsResponse{Blobs: c.Deleted, Bytes: c.DeletedBytes, KeptBlobs: c.Kept, KeptBytes: c.KeptBytes}, nil
+	return &pb.CollectBlobsResponse{
+		Blobs: c.Deleted, Bytes: c.DeletedBytes, KeptBlobs: c.Kept, KeptBytes: c.KeptBytes,
+		ForeignBlobs: c.Foreign, ForeignBytes: c.ForeignBytes,
+	}, nil
 }

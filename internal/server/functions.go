@@ -19,16 +19,16 @@ type functionsFile struct {
 	limits map[string]task.FunctionLimits
 }
 
-func readFunctions(ctx context.Context, path string) (f functionsFile, err error) {
+func readFunctions(ctx context.Context, path string, shared bool) (f functionsFile, err error) {
 	if f.text, err = smallfile.Read(ctx, path); err == nil {
-		f.limits, err = limitform.ParseFile(path, f.text)
+		f.limits, err = limitform.ParseFile(path, f.text, shared)
 	}
 	return f, err
 }
 
 // CheckFunctions returns the text of a file for Options.Functions if it is valid.
 func CheckFunctions(ctx context.Context, path string) ([]byte, error) {
-	f, err := readFunctions(ctx, path)
+	f, err := readFunctions(ctx, path, false)
 	return f.text, err
 }
 
@@ -37,7 +37,7 @@ func (s *Server) openFunctions(ctx context.Context) (err error) {
 	if s.o.Functions == "" || s.restarted {
 		return nil
 	}
-	if s.functions, err = readFunctions(ctx, s.o.Functions); err != nil {
+	if s.functions, err = readFunctions(ctx, s.o.Functions, s.o.sharesStore()); err != nil {
 		return fmt.Errorf("--functions: %w", err)
 	}
 	if !smallfile.Again(s.o.Functions) {
@@ -55,7 +55,7 @@ func (s *Server) watchFunctions(ctx context.Context) {
 	smallfile.Watch(ctx, path, s.functions.text, functionsInterval, func(text []byte, err error) {
 		var all map[string]task.FunctionLimits
 		if err == nil {
-			all, err = limitform.ParseFile(path, text)
+			all, err = limitform.ParseFile(path, text, s.o.sharesStore())
 		}
 		if err != nil {
 			s.o.Log.Error("the file of functions can't be used; the previous limits stay in force", "error", err)
@@ -66,3 +66,5 @@ func (s *Server) watchFunctions(ctx context.Context) {
 		s.o.Log.Info("limits of functions changed", "file", path, "functions", len(all))
 	})
 }
+
+func (o *Options) sharesStore() bool { return o.Cluster.Store != nil || InPostgres(o.Store) }

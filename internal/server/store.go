@@ -42,7 +42,7 @@ func (s *Server) openStore(ctx context.Context, o *dispatch.Options) (closeStore
 		if err != nil {
 			return nil, err
 		}
-		s.postgres = p
+		s.postgres, s.origin = p, &storeOrigin{taggedStore: p}
 		return s.share(p, o)
 	default:
 		o.Store, o.WorkerWait = memory.New(), min(o.WorkerWait, firstWorkerWait)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path/filepath"
 
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/store/disk"
@@ -68,5 +69,10 @@ func (s *Server) openFile(ctx context.Context, dir string, o *dispatch.Options) 
 		o.InspectStore = f.Inspect
 	}
 	s.o.API.Checkpoint = f.Checkpoint
+	place, err := filepath.Abs(dir)
+	if err != nil {
+		return nil, errors.Join(fmt.Errorf("%w: %w", ErrStore, err), f.Close())
+	}
+	s.origin = &storeOrigin{f, place}
 	return f.Close, nil
 }

@@ -223,7 +223,8 @@ func (Balance) EnumDescriptor() ([]byte, []int) {
 type Scope int32
 
 const (
-	// As SCOPE_BALANCER.
+	// As SCOPE_BALANCER. With a store that balancers can share, ON_LIMIT_KEEP_LATEST is refused unless the function
+	// already has it for each balancer.
 	Scope_SCOPE_UNSPECIFIED Scope = 0
 	// For all balancers that share the store together: one of them holds all tasks of the function.
 	Scope_SCOPE_CLUSTER Scope = 1

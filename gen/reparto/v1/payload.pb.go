@@ -689,7 +689,9 @@ type StoredBlob struct {
 	// The balancers still have the task, so the object stays.
 	Used bool `protobuf:"varint,5,opt,name=used,proto3" json:"used,omitempty"`
 	// When it may be deleted if no balancer has the task by then.
-	KeepUntil     *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=keep_until,json=keepUntil,proto3" json:"keep_until,omitempty"`
+	KeepUntil *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=keep_until,json=keepUntil,proto3" json:"keep_until,omitempty"`
+	// It was uploaded for another store of tasks, so only CollectBlobsRequest.foreign deletes it.
+	Foreign       bool `protobuf:"varint,7,opt,name=foreign,proto3" json:"foreign,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -766,10 +768,20 @@ func (x *StoredBlob) GetKeepUntil() *timestamppb.Timestamp {
 	return nil
 }
 
+func (x *StoredBlob) GetForeign() bool {
+	if x != nil {
+		return x.Foreign
+	}
+	return false
+}
+
 type CollectBlobsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Delete nothing, only report.
-	DryRun        bool `protobuf:"varint,1,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	DryRun bool `protobuf:"varint,1,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	// Also delete the objects of other stores, unless they are recent or a task of this store has them. Set it only if
+	// no other store uses the blob store any more.
+	Foreign       bool `protobuf:"varint,2,opt,name=foreign,proto3" json:"foreign,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -811,14 +823,24 @@ func (x *CollectBlobsRequest) GetDryRun() bool {
 	return false
 }
 
+func (x *CollectBlobsRequest) GetForeign() bool {
+	if x != nil {
+		return x.Foreign
+	}
+	return false
+}
+
 type CollectBlobsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The objects that were deleted, or would be.
 	Blobs int64 `protobuf:"varint,1,opt,name=blobs,proto3" json:"blobs,omitempty"`
 	Bytes int64 `protobuf:"varint,2,opt,name=bytes,proto3" json:"bytes,omitempty"`
 	// The objects that stay.
-	KeptBlobs     int64 `protobuf:"varint,3,opt,name=kept_blobs,json=keptBlobs,proto3" json:"kept_blobs,omitempty"`
-	KeptBytes     int64 `protobuf:"varint,4,opt,name=kept_bytes,json=keptBytes,proto3" json:"kept_bytes,omitempty"`
+	KeptBlobs int64 `protobuf:"varint,3,opt,name=kept_blobs,json=keptBlobs,proto3" json:"kept_blobs,omitempty"`
+	KeptBytes int64 `protobuf:"varint,4,opt,name=kept_bytes,json=keptBytes,proto3" json:"kept_bytes,omitempty"`
+	// Those of them that stay only because they belong to another store.
+	ForeignBlobs  int64 `protobuf:"varint,5,opt,name=foreign_blobs,json=foreignBlobs,proto3" json:"foreign_blobs,omitempty"`
+	ForeignBytes  int64 `protobuf:"varint,6,opt,name=foreign_bytes,json=foreignBytes,proto3" json:"foreign_bytes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -877,6 +899,20 @@ func (x *CollectBlobsResponse) GetKeptBlobs() int64 {
 func (x *CollectBlobsResponse) GetKeptBytes() int64 {
 	if x != nil {
 		return x.KeptBytes
+	}
+	return 0
+}
+
+func (x *CollectBlobsResponse) GetForeignBlobs() int64 {
+	if x != nil {
+		return x.ForeignBlobs
+	}
+	return 0
+}
+
+func (x *CollectBlobsResponse) GetForeignBytes() int64 {
+	if x != nil {
+		return x.ForeignBytes
 	}
 	return 0
 }
@@ -972,7 +1008,7 @@ const file_reparto_v1_payload_proto_rawDesc = "" +
 	"page_token\x18\x02 \x01(\tR\tpageToken\"i\n" +
 	"\x11ListBlobsResponse\x12,\n" +
 	"\x05blobs\x18\x01 \x03(\v2\x16.reparto.v1.StoredBlobR\x05blobs\x12&\n" +
-	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"\xe2\x01\n" +
+	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"\xfc\x01\n" +
 	"\n" +
 	"StoredBlob\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x1d\n" +
@@ -983,16 +1019,20 @@ const file_reparto_v1_payload_proto_rawDesc = "" +
 	"\atask_id\x18\x04 \x01(\tR\x06taskId\x12\x12\n" +
 	"\x04used\x18\x05 \x01(\bR\x04used\x129\n" +
 	"\n" +
-	"keep_until\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\tkeepUntil\".\n" +
+	"keep_until\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\tkeepUntil\x12\x18\n" +
+	"\aforeign\x18\a \x01(\bR\aforeign\"H\n" +
 	"\x13CollectBlobsRequest\x12\x17\n" +
-	"\adry_run\x18\x01 \x01(\bR\x06dryRun\"\x80\x01\n" +
+	"\adry_run\x18\x01 \x01(\bR\x06dryRun\x12\x18\n" +
+	"\aforeign\x18\x02 \x01(\bR\aforeign\"\xca\x01\n" +
 	"\x14CollectBlobsResponse\x12\x14\n" +
 	"\x05blobs\x18\x01 \x01(\x03R\x05blobs\x12\x14\n" +
 	"\x05bytes\x18\x02 \x01(\x03R\x05bytes\x12\x1d\n" +
 	"\n" +
 	"kept_blobs\x18\x03 \x01(\x03R\tkeptBlobs\x12\x1d\n" +
 	"\n" +
-	"kept_bytes\x18\x04 \x01(\x03R\tkeptBytes2\xfc\x03\n" +
+	"kept_bytes\x18\x04 \x01(\x03R\tkeptBytes\x12#\n" +
+	"\rforeign_blobs\x18\x05 \x01(\x03R\fforeignBlobs\x12#\n" +
+	"\rforeign_bytes\x18\x06 \x01(\x03R\fforeignBytes2\xfc\x03\n" +
 	"\x0ePayloadService\x12a\n" +
 	"\rPrepareUpload\x12 .reparto.v1.PrepareUploadRequest\x1a!.reparto.v1.PrepareUploadResponse\"\v\xea\xf1(\aanybody\x12d\n" +
 	"\x0eCompleteUpload\x12!.reparto.v1.CompleteUploadRequest\x1a\".reparto.v1.CompleteUploadResponse\"\v\xea\xf1(\aanybody\x12d\n" +

@@ -1672,7 +1672,7 @@ type EnqueueTask struct {
 	// balancer's (24 h).
 	Retention *durationpb.Duration `protobuf:"bytes,14,opt,name=retention,proto3" json:"retention,omitempty"`
 	// Replaces `retention` if the task ends FAILED or EXPIRED. 0 or absent: the longer of
-	// `retention` and the balancer's --failed-retention.
+	// `retention` and the balancer's --failed-retention; 7 days if no retention is set anywhere.
 	FailedRetention *durationpb.Duration `protobuf:"bytes,17,opt,name=failed_retention,json=failedRetention,proto3" json:"failed_retention,omitempty"`
 	// Set this if the client has just made `task_id` and never sent it before: it saves the
 	// balancer a search for an existing task. It has an effect only for a UUIDv7 whose time

@@ -21,8 +21,9 @@ import (
 //	    key-rate: 50/s
 //	    key-weight: {"paid-*": 5}
 //
-// An empty file is an error, because it may be about to be written. Errors begin with path.
-func ParseFile(path string, text []byte) (map[string]task.FunctionLimits, error) {
+// An empty file is an error, because it may be about to be written. Errors begin with path. shared says that
+// balancers can share the store.
+func ParseFile(path string, text []byte, shared bool) (map[string]task.FunctionLimits, error) {
 	top, err := yamlfile.Parse(text)
 	if err != nil && !errors.Is(err, yamlfile.ErrEmpty) {
 		return nil, fmt.Errorf("%s: %w", path, err)
@@ -36,7 +37,7 @@ func ParseFile(path string, text []byte) (map[string]task.FunctionLimits, error)
 	}
 	all := map[string]task.FunctionLimits{}
 	for _, name := range slices.Sorted(maps.Keys(entries)) {
-		l, line, err := parseEntry(entries[name])
+		l, line, err := parseEntry(entries[name], shared)
 		if err == nil {
 			err = Check(name, &l)
 		}
@@ -64,7 +65,7 @@ func byKey(n *yaml.Node) (map[string]*yaml.Node, error) {
 }
 
 // parseEntry returns the limits of one function, and the line that an error refers to.
-func parseEntry(entry *yaml.Node) (l task.FunctionLimits, line int, err error) {
+func parseEntry(entry *yaml.Node, shared bool) (l task.FunctionLimits, line int, err error) {
 	values, err := byKey(entry)
 	if err != nil {
 		return l, entry.Line, err
@@ -102,6 +103,8 @@ func parseEntry(entry *yaml.Node) (l task.FunctionLimits, line int, err error) {
 	}
 	if err = l.Check(); err == nil && hasScope {
 		err = CheckGivenScope(&l)
+	} else if err == nil && shared {
+		err = CheckMissingScope(&l)
 	}
 	return l, entry.Line, err
 }

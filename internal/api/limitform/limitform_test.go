@@ -37,7 +37,7 @@ func TestParseFile_EveryField_IsRead(t *testing.T) {
 		MaxRunning: 100, Rate: task.Rate{Count: 100, Per: 15 * time.Minute, Burst: 20}, KeyMaxRunning: 3, KeyRate: task.Rate{Count: 50, Per: time.Second, Burst: 7},
 		Weights: []task.KeyWeight{{Pattern: "a=b", Weight: 2}, {Pattern: "paid-*", Weight: 5}}, OnLimit: task.KeepLatest, Admit: task.AdmitInTime,
 	}
-	all, err := ParseFile("f.yaml", []byte(example))
+	all, err := ParseFile("f.yaml", []byte(example), false)
 	if err != nil || len(all) != 5 || !want.Equal(new(all["sum"])) || !want.Equal(new(all["/pkg.Service/Method"])) {
 		t.Errorf("%+v, %v", all, err)
 	}
@@ -91,7 +91,7 @@ func TestParseFile_ValuesAtTheirBounds(t *testing.T) {
 		"key-rate: {a: 5}": "a pattern and a rate", "key-rate: {a: 1/25h}": `key_rate for "a"`, "key-burst: {a: 5}": "that pattern too",
 		`key-rate: {"a=1/s\nb": 1/s}`: "line break", "rate: {a: 1/s}": "wants one value", "key-rate-for: {a: 1/s}": "no key",
 	} {
-		_, err := ParseFile("f.yaml", []byte("functions:\n  sum: {"+entry+"}"))
+		_, err := ParseFile("f.yaml", []byte("functions:\n  sum: {"+entry+"}"), false)
 		if (err == nil) != (problem == "") || err != nil && (!strings.HasPrefix(err.Error(), "f.yaml:2: sum: ") || !strings.Contains(err.Error(), problem)) {
 			t.Errorf("%.60s: %v, want %q", entry, err, problem)
 		}
@@ -103,7 +103,7 @@ func TestParseFile_WrongShape_IsRefused(t *testing.T) {
 		"", "# soon", "functions:", "sum: {}", "functions: {}\nmore: 1", "functions: {}\n---\nfunctions: {}", "[", "functions: {a: {}, a: {}}",
 		"functions: {a b: {}}", "functions: {a: 1}", "functions: {/pkg.Service/Method: {scope: cluster}}",
 	} {
-		if all, err := ParseFile("f.yaml", []byte(text)); err == nil {
+		if all, err := ParseFile("f.yaml", []byte(text), false); err == nil {
 			t.Errorf("%q was read as %v", text, all)
 		}
 	}
@@ -114,7 +114,7 @@ func FuzzParseFile(f *testing.F) {
 	f.Add(example)
 	f.Add("functions: {a: {rate: 3/1500ms, key-rate: 1/24h, on-limit: refuse}}")
 	f.Fuzz(func(t *testing.T, text string) {
-		all, _ := ParseFile("f.yaml", []byte(text))
+		all, _ := ParseFile("f.yaml", []byte(text), false)
 		for _, l := range all {
 			var again task.FunctionLimits
 			for _, part := range Fields {

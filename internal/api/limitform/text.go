@@ -141,6 +141,16 @@ func Check(function string, l *task.FunctionLimits) error {
 	return cmp.Or(task.CheckFunction(function), l.Check())
 }
 
+// CheckMissingScope is for limits without a named scope on a store that balancers can share. It refuses keep-latest,
+// since old data could then overwrite new data that another balancer has accepted.
+func CheckMissingScope(l *task.FunctionLimits) error {
+	if l.OnLimit != task.KeepLatest {
+		return nil
+	}
+	return &task.InvalidError{Field: "limits", Problem: "keep-latest needs a scope in a cluster: " +
+		"give the scope cluster, or balancer if each balancer may compare only its own tasks"}
+}
+
 // CheckGivenScope is for limits whose scope was named, rather than left at its default. It returns
 // a *task.InvalidError if another of their settings would override it.
 func CheckGivenScope(l *task.FunctionLimits) error {

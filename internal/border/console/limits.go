@@ -12,6 +12,7 @@ import (
 
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/api/limitform"
+	"reparto/internal/core/task"
 )
 
 // limitLabels are the keys of the words for limitform.Fields.
@@ -71,6 +72,9 @@ func (p *page) limits() (any, error) {
 		d.PerBalancer = p.perBalancer()
 	}
 	for _, f := range limitform.Fields {
+		if f.Name == "scope" { // keep-latest needs a choice, so none is preselected
+			f.Choices = append([]string{""}, f.Choices...)
+		}
 		d.Fields = append(d.Fields, limitField{f.Name, p.T[limitLabels[f.Name]], f.Get(&l), f.Choices, f.Lines})
 	}
 	for _, k := range keys.Keys {
@@ -100,6 +104,10 @@ func (a *action) setLimits() (next string, err error) {
 	if err = cmp.Or(err, l.Check()); err != nil {
 		return "", status.Error(codes.InvalidArgument, err.Error())
 	}
-	_, err = a.api.admin.SetFunctionLimits(a.r.Context(), &pb.SetFunctionLimitsRequest{Function: name, Limits: limitform.ToRequest(&l)})
+	limits := limitform.ToRequest(&l)
+	if l.OnLimit == task.KeepLatest && a.r.PostFormValue("scope") == "balancer" {
+		limits.Scope = pb.Scope_SCOPE_BALANCER
+	}
+	_, err = a.api.admin.SetFunctionLimits(a.r.Context(), &pb.SetFunctionLimitsRequest{Function: name, Limits: limits})
 	return limitsPath(name) + "&notice=HasSetLimits", err
 }

@@ -22,7 +22,8 @@ func newBlobs() *cobra.Command {
 const blobsListLong = `list shows the objects in the blob store, the oldest day first: their size,
 their age, and the task that they belong to. KEPT says for how long an object
 stays: "task" for as long as its task exists, the time that is left for an
-upload without one, or "for ever" if no balancer has made it.`
+upload without one, "foreign" if it belongs to another store of tasks, or
+"for ever" if no balancer has made it.`
 
 func newBlobsList() *cobra.Command {
 	c := &caller{}
@@ -47,6 +48,8 @@ func (c *caller) blobs(ctx context.Context) error {
 		switch left := b.KeepUntil.Sub(now); {
 		case b.TaskID == "":
 			kept = "for ever"
+		case !b.Used && b.Foreign:
+			kept = "foreign"
 		case !b.Used && left <= 0:
 			kept = "no longer"
 		case !b.Used:
@@ -62,7 +65,10 @@ func (c *caller) blobs(ctx context.Context) error {
 
 const blobsCollectLong = `gc deletes the objects that belong to no task any more, and uploads that were
 begun and left. The balancer does the same every 10 minutes. An object stays for
-at least an hour longer than a submitted task may take (25 h by default).`
+at least an hour longer than a submitted task may take (25 h by default).
+
+The objects of other stores of tasks stay, also those of the store from which
+this one was imported. Give --foreign once no other store uses the blob store.`
 
 func newBlobsCollect() *cobra.Command {
 	c := &caller{}
@@ -70,9 +76,15 @@ func newBlobsCollect() *cobra.Command {
 	c.addFlags(cmd.Flags())
 	dryRun := cmd.Flags().Bool("dry-run", false, "delete nothing, only say what would be deleted")
 	cli.OneValue(cmd.Flags(), "dry-run")
+	foreign := cmd.Flags().Bool("foreign", false, "also delete the objects of other stores that no task of this one has")
+	cli.NoVariable(cmd.Flags(), "foreign")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		return c.with(cmd, func(ctx context.Context) error {
-			n, err := c.admin.CollectBlobs(ctx, *dryRun)
+			collect := c.admin.CollectBlobs
+			if *foreign {
+				collect = c.admin.CollectForeignBlobs
+			}
+			n, err := collect(ctx, *dryRun)
 			if err == nil && c.asJSON() {
 				return c.json(n)
 			}
@@ -82,6 +94,10 @@ func newBlobsCollect() *cobra.Command {
 					done = "would delete"
 				}
 				c.printf("%s %d objects with %s; %d with %s stay\n", done, n.Blobs, display.Size(n.Bytes), n.KeptBlobs, display.Size(n.KeptBytes))
+			}
+			if err == nil && n.ForeignBlobs > 0 {
+				c.printf("%d of these, with %s, belong to another store; if that has gone, add --foreign\n",
+					n.ForeignBlobs, display.Size(n.ForeignBytes))
 			}
 			return err
 		})

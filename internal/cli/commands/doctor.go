@@ -62,7 +62,7 @@ do the same for the RabbitMQ server and the blob store.`,
 	f.DurationVar(&d.expiryWarning, "expiry-warning", 30*24*time.Hour, "warn of certificates that expire within this time")
 	f.DurationVar(&d.timeout, "timeout", 10*time.Second, "how long each connection and each call may take; large messages three times as long")
 	f.StringVar(&d.blobs, "blobs", "", "examine this blob store and no balancer: a `LOCATION` as in the balancers' --blobs")
-	f.DurationVar(&d.blobLife, "blob-life", 9*24*time.Hour, "with --blobs: how long a task exists at most, with its retention and a day more")
+	f.DurationVar(&d.blobLife, "blob-life", 15*24*time.Hour, "with --blobs: how long a task exists at most, with its retention and a day more")
 	f.StringVar(&d.database, "database", "", "examine this database and no balancer: a `URL` as in the balancers' --store")
 	f.StringVar(&d.rabbitmq, "rabbitmq", "", "examine this RabbitMQ server and no balancer: a `URL` as in the balancers' --link")
 	d.cluster = storetools.ClusterFlag(cmd)

@@ -111,7 +111,11 @@ func (f *limitsFlags) run(ctx context.Context, function string) error {
 		if err := cmp.Or(f.apply(&l), l.Check()); err != nil {
 			return cli.Exit(cli.Usage, err)
 		}
-		if err := f.admin.SetFunctionLimits(ctx, function, limitsToSDK(&l)); err != nil {
+		request := limitsToSDK(&l)
+		if f.given["scope"] != "" && l.Scope == task.ScopeBalancer {
+			request.Scope = admin.ScopeBalancer
+		}
+		if err := f.admin.SetFunctionLimits(ctx, function, request); err != nil {
 			return err
 		}
 		f.noteUnshared(ctx)

@@ -46,7 +46,7 @@ func (f *taskFlags) addTemplate(s *pflag.FlagSet) {
 	s.DurationVar(&t.Backoff.Maximum, "backoff-max", 0, "the longest wait (default the balancer's, 10s)")
 	s.Float64Var(&t.Backoff.Jitter, "backoff-jitter", 0, "the random part of each wait, 0 to 1")
 	s.DurationVar(&t.TTL, "ttl", 0, "how long the task may take in all, from when it may run (default the balancer's, 168h)")
-	s.DurationVar(&t.Retention, "retention", 0, "how long the outcome is kept (default the function's, or the balancer's, 24h)")
+	s.DurationVar(&t.Retention, "retention", 0, "how long the outcome is kept (default the function's, or the balancer's: 24h, and 7d if the task fails)")
 	s.DurationVar(&t.FailedRetention, "failed-retention", 0, "replaces --retention if the task fails or expires (default the longer of that and the balancer's --failed-retention)")
 	s.BoolVar(&t.Manual, "manual", false, "give the task to no worker: it waits for \"client answer\" until it expires")
 	cli.NoVariable(s, "manual")

@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -71,6 +72,7 @@ func isEmptyStore(ctx context.Context, dir string) bool {
 	if errors.Join(settingsErr, listErr, s.Close()) != nil {
 		return false
 	}
+	settings = slices.DeleteFunc(settings, func(s task.Setting) bool { return s.Kind == task.BlobTag })
 	return len(settings) == 0 && len(tasks) == 0 && next == ""
 }
 

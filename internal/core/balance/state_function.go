@@ -84,6 +84,9 @@ func (s *State) Pause(now time.Time, name string, paused bool) (was bool) {
 	}
 	f = s.function(name)
 	was, f.paused = f.paused, paused
+	if was && !paused {
+		s.Resumes.note(name, now)
+	}
 	s.sessions.offers.changed = s.sessions.offers.changed || was != paused
 	s.assignWaiting(now, f)
 	s.dropIfUnused(f)

@@ -120,7 +120,8 @@ func (r *Record) CallbackTask() *Record {
 			Deadline: r.Finished.Add(c.TTL), MaxAttempts: c.MaxAttempts, Priority: r.Priority,
 			Durable: &Durable{
 				Backoff: r.Durable.Backoff, Retention: r.Durable.Retention, FailedRetention: r.Durable.FailedRetention,
-				TTL: c.TTL, DefaultTTL: r.Durable.DefaultTTL || c.TTL > r.Durable.TTL,
+				DefaultRetention: r.Durable.DefaultRetention,
+				TTL:              c.TTL, DefaultTTL: r.Durable.DefaultTTL || c.TTL > r.Durable.TTL,
 			},
 		},
 		PayloadBytes: size, State: Queued, Enqueued: r.Finished, Due: r.Finished,

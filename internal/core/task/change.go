@@ -186,6 +186,9 @@ type SettingKind uint8
 // PausedFunction: tasks of the function Name are not assigned to workers. Body is empty.
 const PausedFunction SettingKind = 1
 
+// ResumedFunction: the last pause of the function Name ended at the time in Body, as time.Time.MarshalText writes it.
+const ResumedFunction SettingKind = 23
+
 func (k SettingKind) String() string {
 	if k == Schedule {
 		return "schedule"

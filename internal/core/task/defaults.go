@@ -41,6 +41,7 @@ func (d FunctionDefaults) CheckRetention(most time.Duration) error {
 func (d FunctionDefaults) ApplyToCallback(t *Task) {
 	t.MaxAttempts, t.AttemptTimeout = cmp.Or(d.MaxAttempts, t.MaxAttempts), d.AttemptTimeout
 	t.Durable.Retention = cmp.Or(d.Retention, t.Durable.Retention)
+	t.Durable.DefaultRetention = t.Durable.DefaultRetention && d.Retention == 0
 }
 
 // OnlyDefaults reports whether l restricts nothing.

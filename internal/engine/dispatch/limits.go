@@ -17,6 +17,8 @@ type Limits struct {
 	KeepFor                                        time.Duration
 	MaxQueuedTasks, MaxBytes                       int
 	MaxFunctionQueuedTasks, MaxFunctionQueuedBytes int
+	// RetentionIsSet means that the operator has chosen a retention; see task.Durable.DefaultRetention.
+	RetentionIsSet bool
 	// WorkersBy is when Options.WorkerWait ends.
 	WorkersBy time.Time
 	// Functions has the defaults that go before those above. It follows their changes.
@@ -32,6 +34,7 @@ func (d *Dispatcher) Limits() Limits {
 		MaxPayload: o.MaxPayload, DefaultMaxAttempts: o.DefaultMaxAttempts, Functions: d.limits.defaults.find,
 		DefaultTimeout: o.DefaultTimeout, MaxTimeout: o.MaxTimeout, DefaultTTL: o.DefaultTTL, MaxTTL: o.MaxTTL,
 		DefaultRetention: o.DefaultRetention, MaxRetention: o.MaxRetention, Heartbeat: o.Heartbeat, SendLimit: o.SendLimit,
+		RetentionIsSet:  o.retentionIsSet(),
 		ReconnectWindow: o.Balance.ReconnectWindow, ClaimWindow: o.ClaimWindow,
 		KeepFor: o.Balance.KeepFor, WorkersBy: d.clock.real(d.state.WorkersBy()),
 		MaxQueuedTasks: o.Balance.MaxQueuedTasks, MaxBytes: o.Balance.MaxBytes,
@@ -53,3 +56,5 @@ func (d *Dispatcher) SetLimits(o Options) error {
 	d.opt.Balance = d.state.Options()
 	return nil
 }
+
+func (o *Options) retentionIsSet() bool { return !o.retentionUnset || o.Balance.FailedRetention != 0 }

@@ -37,7 +37,7 @@ func (d *Dispatcher) prepareDamaged(r *task.Record) {
 		r.Enqueued = now
 	}
 	r.Due, r.Deadline = now, now.Add(d.opt.DefaultTTL)
-	r.Durable = &task.Durable{TTL: d.opt.DefaultTTL, Retention: d.opt.DefaultRetention}
+	r.Durable = &task.Durable{TTL: d.opt.DefaultTTL, Retention: d.opt.DefaultRetention, DefaultRetention: !d.opt.retentionIsSet()}
 }
 
 // logIfDamaged is for an outcome that is on disk. Until then damage is not certain: a balancer whose node journal was

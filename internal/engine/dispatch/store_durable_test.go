@@ -259,7 +259,7 @@ func TestDurableTask_AdminCalls_TakeEffect(t *testing.T) {
 		if was, err := d.PauseFunction(ctx, "f", false); !was || err != nil {
 			t.Fatal(was, err)
 		}
-		storetest.WantSettings(t, s)
+		storetest.WantSettings(t, s, *resumeOf("f", time.Now()).Setting)
 		a := assigned(t, ses)
 		if _, err := d.RetryTask(ctx, "t", RetryOptions{}); !errors.Is(err, ErrNotFinished) {
 			t.Fatal(err)

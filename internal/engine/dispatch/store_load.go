@@ -51,6 +51,7 @@ func (d *Dispatcher) load() error {
 	}
 	d.mu.Lock()
 	d.state.Restored()
+	restoreResumes(&d.state.Resumes, l.began, settings)
 	paused := 0
 	for _, s := range settings {
 		if s.Kind == task.PausedFunction {

@@ -3,7 +3,9 @@ package dispatch
 import (
 	"context"
 	"errors"
+	"time"
 
+	"reparto/internal/core/balance"
 	"reparto/internal/core/task"
 )
 
@@ -23,6 +25,9 @@ func (d *Dispatcher) PauseFunction(ctx context.Context, name string, paused bool
 		d.mu.Unlock()
 		return was, nil
 	}
+	if was && !paused {
+		d.committer.addSetting(resumeOf(name, time.Now()))
+	}
 	c := task.Change{Setting: &task.Setting{Kind: task.PausedFunction, Name: name}, Unset: !paused}
 	g := d.committer.addSetting(c)
 	d.mu.Unlock()
@@ -37,6 +42,21 @@ func (d *Dispatcher) PauseFunction(ctx context.Context, name string, paused bool
 		return was, err
 	}
 	return was, nil
+}
+
+func resumeOf(function string, at time.Time) task.Change {
+	body, _ := at.UTC().MarshalText() // it fails only beyond the year 9999
+	return task.Change{Setting: &task.Setting{Kind: task.ResumedFunction, Name: function, Body: body}}
+}
+
+// restoreResumes passes the stored times of resumes to the state.
+func restoreResumes(to *balance.Resumes, now time.Time, settings []task.Setting) {
+	for _, s := range settings {
+		var at time.Time
+		if s.Kind == task.ResumedFunction && at.UnmarshalText(s.Body) == nil {
+			to.Set(now, s.Name, at)
+		}
+	}
 }
 
 // RefreshSettings applies the settings that other balancers have written to the store.
@@ -86,6 +106,7 @@ func (d *Dispatcher) applySettings(settings []task.Setting, before int) bool {
 	}
 	d.applyStoredLimits(settings)
 	now := d.now()
+	restoreResumes(&d.state.Resumes, now, settings)
 	for _, name := range d.state.Paused() {
 		if !paused[name] {
 			d.state.Pause(now, name, false)

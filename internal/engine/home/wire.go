@@ -34,6 +34,7 @@ type wireBlob struct {
 type wireDurable struct {
 	RunAt                             time.Time
 	Delayed, FixedDeadline, Submitted bool
+	DefaultRetention                  bool
 	Manual, DefaultTTL                bool
 	Backoff                           wireBackoff
 	TTL, Retention, FailedRetention   time.Duration
@@ -138,7 +139,8 @@ func wireDurableOf(d *task.Durable) *wireDurable {
 	w := &wireDurable{
 		RunAt: d.RunAt, Delayed: d.Delayed, FixedDeadline: d.FixedDeadline, Submitted: d.Submitted, Manual: d.Manual,
 		TTL: d.TTL, DefaultTTL: d.DefaultTTL, Retention: d.Retention, FailedRetention: d.FailedRetention, Unknown: d.Unknown,
-		Unique: d.Unique, UniqueUntilStart: d.UniqueUntilStart,
+		DefaultRetention: d.DefaultRetention,
+		Unique:           d.Unique, UniqueUntilStart: d.UniqueUntilStart,
 		Backoff: wireBackoff{Initial: d.Backoff.Initial, Maximum: d.Backoff.Maximum, Multiplier: d.Backoff.Multiplier, Jitter: d.Backoff.Jitter},
 	}
 	if c := d.OnFinish; c != nil {
@@ -167,7 +169,8 @@ func (w *wireDurable) durable() *task.Durable {
 	d := &task.Durable{
 		RunAt: w.RunAt, Delayed: w.Delayed, FixedDeadline: w.FixedDeadline, Submitted: w.Submitted, Manual: w.Manual,
 		TTL: w.TTL, DefaultTTL: w.DefaultTTL, Retention: w.Retention, FailedRetention: w.FailedRetention, Unknown: w.Unknown,
-		Unique: w.Unique, UniqueUntilStart: w.UniqueUntilStart,
+		DefaultRetention: w.DefaultRetention,
+		Unique:           w.Unique, UniqueUntilStart: w.UniqueUntilStart,
 		Backoff: task.Backoff{Initial: w.Backoff.Initial, Maximum: w.Backoff.Maximum, Multiplier: w.Backoff.Multiplier, Jitter: w.Backoff.Jitter},
 	}
 	if c := w.OnFinish; c != nil {

@@ -28,6 +28,8 @@ type Options struct {
 	// Blobs identifies the blob store. Balancers that share one need not copy its objects to
 	// each other. Default: there is none.
 	Blobs string
+	// BlobTag marks the objects of this balancer's tasks there; see Link.BlobTagOf.
+	BlobTag string
 	// Descriptors are exchanged with the other balancers. Default: none are.
 	Descriptors Descriptors
 	// Saves converts the saves that cross the link. A Link without it must get no task that saves.

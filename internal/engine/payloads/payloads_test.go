@@ -39,7 +39,7 @@ func open(t *testing.T, known ...string) *Payloads {
 
 func TestKey_EveryTaskID_ComesBack(t *testing.T) {
 	for _, id := range []string{"a", "..", "_u", "a_c:b.d-e", "0192e0c1-7b7a-7e4f-8a1b-000000000001", strings.Repeat("x:", 64)} {
-		key := newKey(time.Now(), id, "alice")
+		key := newKey(time.Now(), id, "alice", memoryTag)
 		k, ok := parseKey(key)
 		if blob.CheckKey(key) != nil || !ok || k.taskID != id || k.owner != ownerOf("alice") || time.Since(k.made) > time.Minute {
 			t.Errorf("%q became %q and %+v, %t", id, key, k, ok)
@@ -50,11 +50,11 @@ func TestKey_EveryTaskID_ComesBack(t *testing.T) {
 func TestCollect_Objects_GoOnlyWithoutTaskAndWhenOld(t *testing.T) {
 	p := open(t, "runs")
 	day := time.Now().Add(-26 * time.Hour)
-	left := []string{newKey(day, "runs", ""), newKey(time.Now(), "new", ""), "2020-01-01/of-another/program"}
-	for _, key := range append(slices.Clone(left), newKey(day, "ended", "")) {
+	left := []string{newKey(day, "runs", "", memoryTag), newKey(time.Now(), "new", "", memoryTag), "2020-01-01/of-another/program"}
+	for _, key := range append(slices.Clone(left), newKey(day, "ended", "", memoryTag)) {
 		blobtest.Store(t.Context(), t, p.store, key, "content")
 	}
-	o := blob.Object{Key: newKey(day, "begun", ""), Size: blob.PartSize + 1, Parts: [][32]byte{{}, sha256.Sum256([]byte("x"))}}
+	o := blob.Object{Key: newKey(day, "begun", "", memoryTag), Size: blob.PartSize + 1, Parts: [][32]byte{{}, sha256.Sum256([]byte("x"))}}
 	up, err := p.store.Upload(t.Context(), o, "", time.Hour)
 	if err != nil {
 		t.Fatal(err)
@@ -63,7 +63,7 @@ func TestCollect_Objects_GoOnlyWithoutTaskAndWhenOld(t *testing.T) {
 		t.Fatalf("upload of a part: status %d", code)
 	}
 	for _, dryRun := range []bool{true, false} {
-		c, err := p.Collect(t.Context(), dryRun)
+		c, err := p.Collect(t.Context(), CollectOptions{DryRun: dryRun})
 		if err != nil || c.Deleted != 2 || c.Kept != 2 || c.KeptBytes != 14 {
 			t.Errorf("dry run %t: %+v, %v", dryRun, c, err)
 		}
@@ -100,7 +100,7 @@ func TestUpload_AboveTheLimit_IsRefused(t *testing.T) {
 		if err := upload("alice", 41); !errors.Is(err, ErrTooMuch) {
 			t.Errorf("after a search: %v", err)
 		}
-		if _, err := p.Collect(t.Context(), false); err != nil {
+		if _, err := p.Collect(t.Context(), CollectOptions{}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -134,7 +134,7 @@ func TestUpload_StoreAway_DoesNotCount(t *testing.T) {
 func TestAccept_OldUpload_IsRefused(t *testing.T) {
 	p := open(t)
 	for age, want := range map[time.Duration]error{time.Hour: nil, 24*time.Hour + time.Minute: ErrMissing} {
-		o := blobtest.Store(t.Context(), t, p.store, newKey(time.Now().Add(-age), "t", "alice"), "content")
+		o := blobtest.Store(t.Context(), t, p.store, newKey(time.Now().Add(-age), "t", "alice", memoryTag), "content")
 		u := task.Upload{Blob: task.Blob{Key: o.Key, Size: o.Size, SHA256: sha256.Sum256([]byte("content"))}}
 		if _, err := p.Accept(t.Context(), u, "alice", "t", time.Time{}); !errors.Is(err, want) {
 			t.Errorf("%v old: %v, want %v", age, err, want)
@@ -146,7 +146,7 @@ func TestAccept_OldUpload_IsRefused(t *testing.T) {
 // before.
 func TestAccept_TaskOutlivesItsPayload_IsRefused(t *testing.T) {
 	p := open(t)
-	o := blobtest.Store(t.Context(), t, p.store, newKey(time.Now().Add(-2*time.Hour), "t", "alice"), "content")
+	o := blobtest.Store(t.Context(), t, p.store, newKey(time.Now().Add(-2*time.Hour), "t", "alice", memoryTag), "content")
 	u := task.Upload{Blob: task.Blob{Key: o.Key, Size: o.Size, SHA256: o.SHA256}}
 	for timeout, want := range map[time.Duration]bool{22 * time.Hour: true, 24 * time.Hour: false} {
 		_, err := p.Accept(t.Context(), u, "alice", "t", time.Now().Add(timeout))
@@ -171,9 +171,9 @@ func TestUpload_ContinuedWithForgedReference_IsLimited(t *testing.T) {
 	}{
 		{"the same upload", first.Key, 60, nil},
 		{"more bytes", first.Key, 1000, ErrTooMuch},
-		{"an invented key", newKey(time.Now(), "t", "alice"), 60, ErrTooMuch},
-		{"a key that would never be deleted", newKey(time.Now().AddDate(50, 0, 0), "t", "alice"), 1, ErrMissing},
-		{"an upload of another balancer", newKey(time.Now().Add(time.Minute), "t", "alice"), 40, nil},
+		{"an invented key", newKey(time.Now(), "t", "alice", memoryTag), 60, ErrTooMuch},
+		{"a key that would never be deleted", newKey(time.Now().AddDate(50, 0, 0), "t", "alice", memoryTag), 1, ErrMissing},
+		{"an upload of another balancer", newKey(time.Now().Add(time.Minute), "t", "alice", memoryTag), 40, nil},
 	} {
 		r.Again, r.Object.Size = &task.Upload{Blob: task.Blob{Key: c.key, Size: c.size}}, c.size
 		if _, _, err := p.Upload(t.Context(), r); !errors.Is(err, c.want) {
@@ -194,7 +194,7 @@ func TestUpload_10000BegunAndLeft_LeaveNothingBehind(t *testing.T) {
 		t.Errorf("one more: %v, with %d uploads in memory", err, len(p.usage.recent))
 	}
 	for range 2 {
-		if c, err := p.Collect(t.Context(), false); err != nil || c != (Collected{}) {
+		if c, err := p.Collect(t.Context(), CollectOptions{}); err != nil || c != (Collected{}) {
 			t.Errorf("a search finds %+v, %v", c, err)
 		}
 	}

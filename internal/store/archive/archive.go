@@ -73,6 +73,10 @@ const (
 	writeBytes = 8 << 20
 )
 
+// isCopied reports whether a copy of the store gets the settings of a kind. It has other node journals than its homes
+// name, and must not collect the original's objects in a blob store.
+func isCopied(kind task.SettingKind) bool { return kind != task.Home && kind != task.BlobTag }
+
 // each calls f with every change that is needed to turn an empty store into a copy of
 // from. It holds one page of records without payloads and one complete task in memory.
 func each(ctx context.Context, from Source, f func(task.Change) error) error {
@@ -81,7 +85,7 @@ func each(ctx context.Context, from Source, f func(task.Change) error) error {
 		return err
 	}
 	for i := range settings {
-		if settings[i].Kind == task.Home { // it names a node journal, and a copy has others
+		if !isCopied(settings[i].Kind) {
 			continue
 		}
 		if err := f(task.Change{Setting: &settings[i]}); err != nil {

@@ -272,3 +272,14 @@ func TestCopy_Marks_TakesStartsAndNoOrphans(t *testing.T) {
 		t.Errorf("got %+v, %v", n, err)
 	}
 }
+
+func TestCopy_BlobTag_StaysWithTheOriginal(t *testing.T) {
+	from, to := memory.New(), memory.New()
+	storetest.Write(t, from, task.Change{Setting: &task.Setting{Kind: task.BlobTag, Name: "key", Body: []byte("tag")}})
+	if _, err := Copy(t.Context(), from, to, func(Counts) {}); err != nil {
+		t.Fatal(err)
+	}
+	if settings, err := to.Settings(t.Context()); len(settings) != 0 || err != nil {
+		t.Errorf("the copy has %v; error %v", settings, err)
+	}
+}

@@ -54,8 +54,10 @@ func Import(ctx context.Context, to Target, r io.Reader, progress func(Counts)) 
 		if err != nil {
 			return i.counts, i.damaged(began, err)
 		}
-		if err := b.add(ctx, c); err != nil {
-			return i.counts, err
+		if c.Setting == nil || isCopied(c.Setting.Kind) { // 0.11.0 exports the kinds that it does not know
+			if err := b.add(ctx, c); err != nil {
+				return i.counts, err
+			}
 		}
 		if c.Record == nil {
 			i.counts.Settings++

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"reparto/client"
+	"reparto/client/admin"
 	"reparto/internal/test/testkit"
 )
 
@@ -137,12 +138,12 @@ func (c *cluster) runFanOut(tasks int) {
 
 // runBacklog enqueues all tasks before the first may start.
 func (c *cluster) runBacklog(tasks int) {
-	_, err := c.clients[0].Pause(c.t.Context(), smallTask.Function)
+	_, err := admin.New(c.clients[0]).Pause(c.t.Context(), smallTask.Function)
 	c.must(err)
 	for _, e := range c.clients[0].EnqueueAll(c.t.Context(), slices.Repeat([]client.DurableTask{smallTask}, tasks)) {
 		c.must(e.Err)
 	}
-	_, err = c.clients[0].Resume(c.t.Context(), smallTask.Function)
+	_, err = admin.New(c.clients[0]).Resume(c.t.Context(), smallTask.Function)
 	c.must(err)
 	c.awaitOutcomes()
 }

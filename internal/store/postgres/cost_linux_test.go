@@ -202,7 +202,7 @@ func (c *cluster) runChain(tasks int) {
 		all[i].Function = "echo"
 	}
 	all[0] = smallTask
-	_, err := sdk.Pause(c.t.Context(), "echo")
+	_, err := admin.New(sdk).Pause(c.t.Context(), "echo")
 	c.must(err)
 	var last string
 	if len(c.clients) == 1 {
@@ -216,7 +216,7 @@ func (c *cluster) runChain(tasks int) {
 			last = c.enqueue(i%len(c.clients), t)
 		}
 	}
-	_, err = sdk.Resume(c.t.Context(), "echo")
+	_, err = admin.New(sdk).Resume(c.t.Context(), "echo")
 	c.must(err)
 	_, err = sdk.Wait(c.t.Context(), last)
 	c.must(err)

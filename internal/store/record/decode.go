@@ -140,6 +140,7 @@ func (d *Decoder) durablePart(flags uint64) task.Durable {
 	v.Backoff.Jitter = d.float()
 	v.TTL = d.duration()
 	v.DefaultTTL = flags&hasDefaultTTL != 0
+	v.DefaultRetention = flags&hasDefaultRetention != 0
 	v.Retention = d.duration()
 	if flags&hasCallback != 0 {
 		v.OnFinish = d.callback()

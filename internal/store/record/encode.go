@@ -50,12 +50,13 @@ const (
 	isDelayed       // Durable.Delayed; no part follows, and an older balancer ignores it
 	hasPayloadBlob  // since blobEncoding, like hasResultBlob
 	hasResultBlob
-	hasCallback    // since callbackEncoding; it follows the other fields of Durable
-	hasOutput      // like isDelayed, so that an older balancer still reads a task with output
-	hasErrorTypes  // they end the value; see appendErrorTypes
-	isSubmitted    // Durable.Submitted; like isDelayed
-	hasFailedSteps // they are part of the types of errors, so hasErrorTypes is set too
-	hasDefaultTTL  // Durable.DefaultTTL; like isDelayed
+	hasCallback         // since callbackEncoding; it follows the other fields of Durable
+	hasOutput           // like isDelayed, so that an older balancer still reads a task with output
+	hasErrorTypes       // they end the value; see appendErrorTypes
+	isSubmitted         // Durable.Submitted; like isDelayed
+	hasFailedSteps      // they are part of the types of errors, so hasErrorTypes is set too
+	hasDefaultTTL       // Durable.DefaultTTL; like isDelayed
+	hasDefaultRetention // Durable.DefaultRetention; like isDelayed
 )
 
 // version returns the version with which r and its tagged fields are encoded.
@@ -195,6 +196,7 @@ func flagsOf(r *task.Record) uint64 {
 		{r.Durable != nil && r.Durable.Delayed, isDelayed},
 		{r.Durable != nil && r.Durable.Submitted, isSubmitted},
 		{r.Durable != nil && r.Durable.DefaultTTL, hasDefaultTTL},
+		{r.Durable != nil && r.Durable.DefaultRetention, hasDefaultRetention},
 		{!r.Enqueued.IsZero(), hasEnqueued},
 		{!r.Due.IsZero(), hasDue},
 		{len(r.Attempts) > 0, hasAttempts},

@@ -274,7 +274,7 @@ func (f *filler) addSettings() {
 			KeyWeights: []*pb.KeyWeight{{Pattern: "gold-*", Weight: 5}, {Pattern: "*", Weight: 2}},
 			OnLimit:    pb.OnLimit_ON_LIMIT_WAIT, Admit: pb.Admit_ADMIT_WOULD_MEET_DEADLINE,
 		},
-		"limited-and-idle": {KeyMaxRunning: 1, OnLimit: pb.OnLimit_ON_LIMIT_KEEP_LATEST},
+		"limited-and-idle": {KeyMaxRunning: 1, OnLimit: pb.OnLimit_ON_LIMIT_KEEP_LATEST, Scope: pb.Scope_SCOPE_BALANCER},
 		"ordered-and-idle": {
 			Scope: pb.Scope_SCOPE_CLUSTER, KeyOrder: pb.KeyOrder_KEY_ORDER_STRICT,
 			KeyMaxRunningFor: []*pb.KeyMaxRunning{{Pattern: "gold-*", MaxRunning: 4}},

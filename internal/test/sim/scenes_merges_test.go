@@ -241,7 +241,7 @@ func TestMerges_RacingCancelsAndSignals_NoneIsDropped(t *testing.T) {
 
 func TestMerges_JournalHasATaskThatMustNotMove_StaysAsItIs(t *testing.T) {
 	for name, limits := range map[string]admin.FunctionLimits{
-		"keep-latest": {OnLimit: admin.KeepLatest, KeyMaxRunning: 1},
+		"keep-latest": {OnLimit: admin.KeepLatest, KeyMaxRunning: 1, Scope: admin.ScopeBalancer},
 		"a line":      {KeyOrder: admin.StrictOrder},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
-from typing import Any, Literal
+from typing import Any, Literal, cast
 
 from . import _keywords
 from ._client.options import duration
@@ -29,6 +29,14 @@ _DURATIONS = (
     "max_wait",
 )
 _BALANCE_ROUND_ROBIN = 3
+_SCOPE_BALANCER = 2
+
+
+class _Unchosen(str):
+    """A default that equals its text, and still shows that the caller has not chosen it."""
+
+
+_NO_SCOPE = cast("Literal['balancer']", _Unchosen("balancer"))
 
 
 @_keywords.checked
@@ -57,6 +65,7 @@ class Limits:
         on_limit: What happens to a new task that can't run at once.
         admit: Whether to refuse a task that is predicted to miss its deadline.
         scope: Whether the limits hold at each balancer, or for all on a store together.
+            In a cluster, "keep-latest" needs one.
         key_order: With "strict", the tasks of a key run one after another.
         key_debounce, key_debounce_max: Only the last task of a key's burst runs, after this time.
         default_max_attempts, default_attempt_timeout, default_retention: For tasks without them.
@@ -75,7 +84,7 @@ class Limits:
     key_weights: Mapping[str, int] = field(default_factory=dict)
     on_limit: Literal["wait", "refuse", "keep-latest", "keep-first"] = "wait"
     admit: Literal["all", "would-meet-deadline"] = "all"
-    scope: Literal["balancer", "cluster"] = "balancer"
+    scope: Literal["balancer", "cluster"] = _NO_SCOPE
     key_order: Literal["none", "strict"] = "none"
     key_debounce: Duration | None = None
     key_debounce_max: Duration | None = None
@@ -96,6 +105,9 @@ def message(limits: Limits) -> pb.FunctionLimits:
         if (choice := getattr(limits, name)) not in choices:
             raise ValueError(f"invalid {name} {quote(choice)}: give one of {sorted({*choices})}")
         fields[name] = choices.index(choice)
+    is_chosen = not isinstance(limits.scope, _Unchosen)
+    if is_chosen and limits.scope == "balancer" and limits.on_limit == "keep-latest":
+        fields["scope"] = _SCOPE_BALANCER
     converted = pb.FunctionLimits(
         rate=_rate(limits.rate), key_rate=_rate(limits.key_rate), **fields
     )
@@ -118,6 +130,8 @@ def limits_of(limits: pb.FunctionLimits) -> Limits:
         number = getattr(limits, name)
         # `message` refuses the value of a later balancer, so that it is not lost unnoticed.
         fields[name] = choices[number] if number < len(choices) else f"unknown ({number})"
+    if not limits.scope:
+        fields["scope"] = _NO_SCOPE
     return Limits(
         rate=_rate_of(limits.rate),
         key_rate=_rate_of(limits.key_rate),

@@ -1,12 +1,13 @@
 """A client sets and reads the limits of a function."""
 
+import dataclasses
 import re
 from datetime import timedelta
 
 import pytest
 from conftest import SDK
 
-from reparto import Client, Limits, NoVerdict, Rate, testing
+from reparto import Client, Limits, NoVerdict, Rate, _function_limits, testing
 
 MINUTE = timedelta(minutes=1)
 RATE = Rate(50, MINUTE, burst=5)
@@ -59,3 +60,13 @@ def test_copied_messages_have_all_fields_of_the_contract():
 
     copied = fields(SDK / "reparto/_proto/limits.proto")
     assert copied and copied.items() <= fields(SDK / "../../proto/reparto/v1/admin.proto").items()
+
+
+def test_only_a_chosen_scope_of_keep_latest_is_sent():
+    unchosen = Limits(on_limit="keep-latest")
+    chosen = Limits(on_limit="keep-latest", scope="balancer")
+    read = _function_limits.limits_of(_function_limits.message(Limits(max_running=1)))
+    changed = dataclasses.replace(read, on_limit="keep-latest")
+    assert unchosen == chosen
+    sent = [_function_limits.message(each).scope for each in (unchosen, chosen, changed)]
+    assert sent == [0, 2, 0]

@@ -3,6 +3,7 @@ import { FakeClient } from "@reparto/sdk/testing";
 import { describe, expect, onTestFinished, test } from "vitest";
 import { FunctionLimitsSchema } from "../src/gen/reparto/v1/admin_pb.js";
 import { balancer, client, logger } from "./setup.js";
+import { toWire } from "../src/limits/convert.js";
 
 const rate = { count: 10, per: 60_000, burst: 2 };
 // Some limits exclude others.
@@ -52,4 +53,10 @@ test.each(["grpc", "http"] as const)("maxWait ends a call over %s, with a retry 
   await expect(new Limits(c).set("f", { balance: "leastconn" as "by-key" })).rejects.toThrow(
     "pass one of round-robin, least-busy, by-key",
   );
+});
+
+test("only a chosen scope of keep-latest is sent", () => {
+  expect(toWire({ onLimit: "keep-latest" }).scope).toBeFalsy();
+  expect(toWire({ onLimit: "keep-latest", scope: "balancer" }).scope).toBe(2);
+  expect(toWire({ onLimit: "keep-first", scope: "balancer" }).scope).toBe(0);
 });

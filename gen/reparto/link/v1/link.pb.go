@@ -434,7 +434,9 @@ type Hello struct {
 	Saves bool `protobuf:"varint,4,opt,name=saves,proto3" json:"saves,omitempty"`
 	// The names of options in reparto.v1.Ack.features. A balancer without `forward` is older than 0.11.0, and gets
 	// no answer.
-	Features      []string `protobuf:"bytes,5,rep,name=features,proto3" json:"features,omitempty"`
+	Features []string `protobuf:"bytes,5,rep,name=features,proto3" json:"features,omitempty"`
+	// Marks the objects of its store of tasks in the blob store. The peer gives it to the results of these tasks.
+	BlobTag       string `protobuf:"bytes,6,opt,name=blob_tag,json=blobTag,proto3" json:"blob_tag,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -502,6 +504,13 @@ func (x *Hello) GetFeatures() []string {
 		return x.Features
 	}
 	return nil
+}
+
+func (x *Hello) GetBlobTag() string {
+	if x != nil {
+		return x.BlobTag
+	}
+	return ""
 }
 
 // Journal is a part of a shared store.
@@ -3118,13 +3127,14 @@ const file_reparto_link_v1_link_proto_rawDesc = "" +
 	"\x05saves\x18) \x01(\bR\x05saves\x12\x14\n" +
 	"\x05pages\x18* \x01(\bR\x05pages\x12\x18\n" +
 	"\arepeats\x18+ \x01(\bR\arepeats\x12\x1a\n" +
-	"\bforwards\x18, \x01(\bR\bforwards\"\xa7\x01\n" +
+	"\bforwards\x18, \x01(\bR\bforwards\"\xc2\x01\n" +
 	"\x05Hello\x12\"\n" +
 	"\fconversation\x18\x01 \x01(\x04R\fconversation\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x124\n" +
 	"\bjournals\x18\x03 \x03(\v2\x18.reparto.link.v1.JournalR\bjournals\x12\x14\n" +
 	"\x05saves\x18\x04 \x01(\bR\x05saves\x12\x1a\n" +
-	"\bfeatures\x18\x05 \x03(\tR\bfeatures\"/\n" +
+	"\bfeatures\x18\x05 \x03(\tR\bfeatures\x12\x19\n" +
+	"\bblob_tag\x18\x06 \x01(\tR\ablobTag\"/\n" +
 	"\aJournal\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\rR\x02id\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\rR\x05epoch\"\x91\x01\n" +

@@ -18,22 +18,28 @@ class Blob(_message.Message):
     def __init__(self, size_bytes: _Optional[int] = ..., sha256: _Optional[bytes] = ...) -> None: ...
 
 class CollectBlobsRequest(_message.Message):
-    __slots__ = ["dry_run"]
+    __slots__ = ["dry_run", "foreign"]
     DRY_RUN_FIELD_NUMBER: _ClassVar[int]
+    FOREIGN_FIELD_NUMBER: _ClassVar[int]
     dry_run: bool
-    def __init__(self, dry_run: bool = ...) -> None: ...
+    foreign: bool
+    def __init__(self, dry_run: bool = ..., foreign: bool = ...) -> None: ...
 
 class CollectBlobsResponse(_message.Message):
-    __slots__ = ["blobs", "bytes", "kept_blobs", "kept_bytes"]
+    __slots__ = ["blobs", "bytes", "foreign_blobs", "foreign_bytes", "kept_blobs", "kept_bytes"]
     BLOBS_FIELD_NUMBER: _ClassVar[int]
     BYTES_FIELD_NUMBER: _ClassVar[int]
+    FOREIGN_BLOBS_FIELD_NUMBER: _ClassVar[int]
+    FOREIGN_BYTES_FIELD_NUMBER: _ClassVar[int]
     KEPT_BLOBS_FIELD_NUMBER: _ClassVar[int]
     KEPT_BYTES_FIELD_NUMBER: _ClassVar[int]
     blobs: int
     bytes: int
+    foreign_blobs: int
+    foreign_bytes: int
     kept_blobs: int
     kept_bytes: int
-    def __init__(self, blobs: _Optional[int] = ..., bytes: _Optional[int] = ..., kept_blobs: _Optional[int] = ..., kept_bytes: _Optional[int] = ...) -> None: ...
+    def __init__(self, blobs: _Optional[int] = ..., bytes: _Optional[int] = ..., kept_blobs: _Optional[int] = ..., kept_bytes: _Optional[int] = ..., foreign_blobs: _Optional[int] = ..., foreign_bytes: _Optional[int] = ...) -> None: ...
 
 class CompleteUploadRequest(_message.Message):
     __slots__ = ["ref"]
@@ -123,20 +129,22 @@ class PrepareUploadResponse(_message.Message):
     def __init__(self, ref: _Optional[str] = ..., parts: _Optional[_Iterable[_Union[UploadPart, _Mapping]]] = ..., task_id: _Optional[str] = ...) -> None: ...
 
 class StoredBlob(_message.Message):
-    __slots__ = ["create_time", "keep_until", "key", "size_bytes", "task_id", "used"]
+    __slots__ = ["create_time", "foreign", "keep_until", "key", "size_bytes", "task_id", "used"]
     CREATE_TIME_FIELD_NUMBER: _ClassVar[int]
+    FOREIGN_FIELD_NUMBER: _ClassVar[int]
     KEEP_UNTIL_FIELD_NUMBER: _ClassVar[int]
     KEY_FIELD_NUMBER: _ClassVar[int]
     SIZE_BYTES_FIELD_NUMBER: _ClassVar[int]
     TASK_ID_FIELD_NUMBER: _ClassVar[int]
     USED_FIELD_NUMBER: _ClassVar[int]
     create_time: _timestamp_pb2.Timestamp
+    foreign: bool
     keep_until: _timestamp_pb2.Timestamp
     key: str
     size_bytes: int
     task_id: str
     used: bool
-    def __init__(self, key: _Optional[str] = ..., size_bytes: _Optional[int] = ..., create_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., task_id: _Optional[str] = ..., used: bool = ..., keep_until: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ...) -> None: ...
+    def __init__(self, key: _Optional[str] = ..., size_bytes: _Optional[int] = ..., create_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., task_id: _Optional[str] = ..., used: bool = ..., keep_until: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., foreign: bool = ...) -> None: ...
 
 class UploadPart(_message.Message):
     __slots__ = ["expire_time", "headers", "offset", "size_bytes", "url"]

@@ -97,7 +97,7 @@ export interface EnqueueOptions extends TaskOptions {
   timeToLive?: Duration;
   /** Set this or `timeToLive`. */
   expiresAt?: Date;
-  /** How long the balancer keeps the outcome. Default, also for 0: the balancer's (24 hours). */
+  /** How long the balancer keeps the outcome. Default, also for 0: 24 hours, or 7 days after a failure. */
   retention?: Duration;
   /** Replaces `retention` if the task fails or expires. Default: that, or the balancer's longer setting. */
   failedRetention?: Duration;

@@ -81,7 +81,10 @@ export function toWire(given: FunctionLimits): WireLimits {
     })),
     onLimit: choice("onLimit", given.onLimit, ON_LIMIT),
     admit: choice("admit", given.admit, ADMIT),
-    scope: choice("scope", given.scope, SCOPE),
+    scope:
+      given.scope === "balancer" && given.onLimit === "keep-latest"
+        ? Scope.BALANCER // a cluster needs that choice
+        : choice("scope", given.scope, SCOPE),
     keyOrder: choice("keyOrder", given.keyOrder, KEY_ORDER),
     keyDebounce: duration("keyDebounce", given.keyDebounce),
     keyDebounceMax: duration("keyDebounceMax", given.keyDebounceMax),

@@ -2863,7 +2863,8 @@ export const BalanceSchema: GenEnum<Balance> = /*@__PURE__*/
  */
 export enum Scope {
   /**
-   * As SCOPE_BALANCER.
+   * As SCOPE_BALANCER. With a store that balancers can share, ON_LIMIT_KEEP_LATEST is refused unless the function
+   * already has it for each balancer.
    *
    * @generated from enum value: SCOPE_UNSPECIFIED = 0;
    */

@@ -845,7 +845,7 @@ export type EnqueueTask = Message<"reparto.v1.EnqueueTask"> & {
 
   /**
    * Replaces `retention` if the task ends FAILED or EXPIRED. 0 or absent: the longer of
-   * `retention` and the balancer's --failed-retention.
+   * `retention` and the balancer's --failed-retention; 7 days if no retention is set anywhere.
    *
    * @generated from field: google.protobuf.Duration failed_retention = 17;
    */

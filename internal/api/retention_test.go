@@ -1,0 +1,70 @@
+package api_test
+
+import (
+	"testing"
+	"time"
+
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	pb "reparto/gen/reparto/v1"
+	"reparto/internal/api"
+	"reparto/internal/core/balance"
+	"reparto/internal/engine/dispatch"
+	"reparto/internal/store/memory"
+)
+
+func TestRetention_NobodyHasSetOne_FailuresStayForAWeek(t *testing.T) {
+	const day = 24 * time.Hour
+	for name, c := range map[string]struct {
+		balancer           dispatch.Options
+		function           time.Duration
+		retention, ofFails time.Duration
+		want               time.Duration
+	}{
+		"none":                       {want: 7 * day},
+		"task":                       {retention: day, want: day},
+		"failures of the task":       {ofFails: time.Hour, want: time.Hour},
+		"function":                   {function: time.Hour, want: time.Hour},
+		"balancer":                   {balancer: dispatch.Options{DefaultRetention: day}, want: day},
+		"failures of the balancer":   {balancer: dispatch.Options{Balance: balance.Options{FailedRetention: 2 * day}}, want: 2 * day},
+		"the balancer's longest one": {balancer: dispatch.Options{MaxRetention: 3 * day}, want: 3 * day},
+	} {
+		t.Run(name, func(t *testing.T) {
+			store := memory.New()
+			c.balancer.Store = store
+			h := serve(t, c.balancer, api.Options{})
+			h.mustSetDefaults("f", 0, 0, c.function)
+			reject := func() {
+				no := &pb.AnswerTaskRequest{TaskId: "failed", Failure: &pb.Failure{Reason: "NO"}}
+				if _, err := h.tasks.AnswerTask(h.ctx, no); err != nil {
+					t.Fatal(err)
+				}
+			}
+			kept := func(id string, ttl time.Duration, end func()) time.Duration {
+				h.graph(&pb.EnqueueTask{
+					TaskId: id, Function: "f", Manual: true, TimeToLive: durationpb.New(ttl),
+					Retention: durationpb.New(c.retention), FailedRetention: durationpb.New(c.ofFails),
+				})
+				end()
+				if _, err := h.tasks.WaitTask(h.ctx, &pb.WaitTaskRequest{TaskId: id}); err != nil {
+					t.Fatal(err)
+				}
+				r, err := store.Get(t.Context(), id)
+				if err != nil {
+					t.Fatal(err)
+				}
+				return r.ForgetAt.Sub(r.Finished)
+			}
+
+			if got := kept("failed", 0, reject); got != c.want {
+				t.Errorf("a failure is kept for %v, want %v", got, c.want)
+			}
+			if got := kept("expired", time.Millisecond, func() {}); got != c.want {
+				t.Errorf("an expired task is kept for %v, want %v", got, c.want)
+			}
+			if got := kept("succeeded", 0, func() { h.answer("succeeded", "yes", "") }); got > day {
+				t.Errorf("a success is kept for %v", got)
+			}
+		})
+	}
+}

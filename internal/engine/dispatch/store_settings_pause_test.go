@@ -1,0 +1,101 @@
+package dispatch
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"reparto/internal/core/task"
+	"reparto/internal/store/memory"
+)
+
+// pausedBacklog has tasks with a time to live of an hour, most of them cold. Only the last ten have set it themselves.
+type pausedBacklog struct {
+	t     *testing.T
+	store *backlogStore
+	d     *Dispatcher
+}
+
+const pausedTasks = 300
+
+func withPausedBacklog(t *testing.T, test func(*testing.T, *pausedBacklog)) {
+	synctest.Test(t, func(t *testing.T) {
+		b := &pausedBacklog{t: t, store: newBacklogStore(memory.New())}
+		b.d = b.store.open(t)
+		enqueueBacklog(t, b.d, pausedTasks+10, func(i int, tk *task.Task) {
+			tk.Durable = new(*tk.Durable)
+			tk.Durable.DefaultTTL = i < pausedTasks
+		})
+		b.pause(true)
+		test(t, b)
+	})
+}
+
+func (b *pausedBacklog) pause(paused bool) {
+	b.t.Helper()
+	if _, err := b.d.PauseFunction(b.t.Context(), "f", paused); err != nil {
+		b.t.Fatal(err)
+	}
+}
+
+func (b *pausedBacklog) restart() {
+	b.t.Helper()
+	b.d.Close()
+	b.d = b.store.open(b.t)
+}
+
+func (b *pausedBacklog) wantAfter(wait time.Duration, queued int) {
+	b.t.Helper()
+	time.Sleep(wait)
+	synctest.Wait()
+	checkInvariants(b.t, b.d)
+	if got := b.d.Info().Queued; got != queued || warmTasks(b.d) > testWarm {
+		b.t.Fatalf("%d tasks are queued, want %d; %d are in memory", got, queued, warmTasks(b.d))
+	}
+}
+
+func TestPause_LongerThanTheTimeToLive_OnlyExplicitOnesExpire(t *testing.T) {
+	withPausedBacklog(t, func(t *testing.T, b *pausedBacklog) {
+		b.wantAfter(150*time.Minute, pausedTasks)
+		b.restart()
+		b.wantAfter(5*time.Hour, pausedTasks)
+		b.pause(false)
+		drainBacklog(t, b.d, pausedTasks)
+	})
+}
+
+func TestPause_EndsJustBeforeTheDeadline_TimeToLiveBeginsAgain(t *testing.T) {
+	for _, restarts := range []bool{false, true} {
+		withPausedBacklog(t, func(_ *testing.T, b *pausedBacklog) {
+			time.Sleep(59 * time.Minute)
+			b.pause(false)
+			if restarts {
+				b.restart()
+			}
+			b.wantAfter(59*time.Minute, pausedTasks)
+			b.wantAfter(2*time.Minute, 0)
+		})
+	}
+}
+
+func TestPause_TaskStartsAfterwards_WorkerGetsTheNewDeadline(t *testing.T) {
+	withPausedBacklog(t, func(t *testing.T, b *pausedBacklog) {
+		time.Sleep(59 * time.Minute)
+		b.pause(false)
+		ses := attach(t, b.d, "w", 1, "f")
+		first := next(t, ses).Assign[0]
+		if left := time.Until(first.Deadline); left != time.Hour {
+			t.Errorf("the handler has %v", left)
+		}
+	})
+}
+
+func TestResume_FunctionWasNotPaused_MovesNoDeadline(t *testing.T) {
+	withPausedBacklog(t, func(_ *testing.T, b *pausedBacklog) {
+		b.pause(false)
+		time.Sleep(59 * time.Minute)
+		b.pause(false)
+		b.restart()
+		b.wantAfter(2*time.Minute, 0)
+	})
+}

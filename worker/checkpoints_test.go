@@ -107,13 +107,13 @@ func TestCheckpoint_TotalOfSignals_IsWarnedOf(t *testing.T) {
 }
 
 func TestCheckpoint_PollerCountsItsRounds_SkipsNone(t *testing.T) {
-	atShop(t, func(ctx context.Context, s *shop) error {
+	atShop(t, repeating(func(ctx context.Context, s *shop) error {
 		round, err := worker.Saved[int](ctx, "round")
 		for ; err == nil && s.step(ctx, "poll", errDeclined, errDeclined, errDeclined) != nil; round++ {
 			err = cmp.Or(worker.Checkpoint(ctx, "round", round+1), worker.Sleep(ctx, fmt.Sprint("nap/", round), time.Minute))
 		}
 		return err
-	}, func(at *site, s *shop) {
+	}), func(at *site, s *shop) {
 		at.wantResult("ok")
 		s.wantWritten(at, "1 2 3")
 	})

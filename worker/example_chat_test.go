@@ -35,7 +35,7 @@ func chat(ctx context.Context, _ worker.Task, user string) (string, error) {
 func ExampleReceiveJSON() {
 	ctx, out := workertest.Context(context.Background())
 	task := worker.Task{ID: "chat-7", Payload: []byte(`"ada"`)}
-	run := workertest.Run{KeepFailures: true}
+	var run workertest.Run
 
 	fmt.Println(run.Send(worker.Signal{Name: "message", Value: []byte(`"Where is my parcel?"`)}))
 	_, err := run.Call(ctx, worker.JSON(chat), task)

@@ -108,7 +108,7 @@ func ExampleDo() {
 		}
 		return nil, worker.Sleep(ctx, "delivery", 72*time.Hour)
 	}
-	run := workertest.Run{KeepFailures: true}
+	var run workertest.Run
 	_, err := run.Call(context.Background(), handler, worker.Task{})
 	fmt.Println(err)
 	// Output:
@@ -125,7 +125,7 @@ func ExampleDoWith() {
 			return io.EOF
 		})
 	}
-	run := workertest.Run{KeepFailures: true}
+	var run workertest.Run
 	_, err := run.Call(context.Background(), handler, worker.Task{})
 	fmt.Println(err)
 	// Output:

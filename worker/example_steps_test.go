@@ -31,7 +31,6 @@ func ExampleStep() {
 	run := workertest.Run{Children: count.Handlers(func(_ context.Context, _ worker.Task, page string) (int, error) {
 		return len(page), nil
 	})}
-	run.KeepFailures = true
 	result, err := run.Call(context.Background(), book, worker.Task{Payload: []byte(`"Odes"`)})
 	fmt.Println(string(result), err)
 	// Output:

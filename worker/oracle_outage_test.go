@@ -71,8 +71,8 @@ func TestRun_GeneratedHandlersMeetAnEndlessOutage_MakeBoundedCalls(t *testing.T)
 			most, total = max(most, calls), total+calls
 		}
 		// The lower bound is only one execution of the failing step per attempt of the workflow, since a parallel
-		// branch may fail, and end the attempt before the step is retried.
-		if most > allowed || total < doomedAttempts {
+		// branch may fail, and end the attempt before the step is retried. A kept failure lifts that bound.
+		if most > allowed || total < doomedAttempts && !trial.isWarned {
 			t.Errorf("seed %d: %d calls, and %d without progress; want %d to %d\n%v",
 				seed, total, most, doomedAttempts, allowed, trial.program)
 		}

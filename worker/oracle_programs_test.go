@@ -22,6 +22,8 @@ type node struct {
 	parts      []*node
 	// fails is how many calls of a step's function fail. Its error has the form numbered errorForm.
 	fails, errorForm int
+	// repeats means that its steps are no decisions, unless they are in a race.
+	repeats bool
 	// gap is ordinary work before the node's call.
 	gap time.Duration
 }
@@ -68,6 +70,7 @@ func (g *generator) node(depth int, caught bool) *node {
 		n.kind = g.pick("step step step step call call sleep approval loop timeout panic any list checkpoint " +
 			"tries tries patient hurried receive receive abort fallback fallback collect")
 		n.fails = []int{0, 0, 0, 1, 1, 2}[g.IntN(6)]
+		n.repeats = !caught && (n.kind == "collect" || n.kind == "step" && g.names%2 == 0)
 		if caught && g.IntN(6) == 0 {
 			n.fails = always
 		}
@@ -324,7 +327,7 @@ func (p *pass) recovering(ctx context.Context, n *node, seen choices) (choice st
 }
 
 func (p *pass) step(ctx context.Context, n *node, seen choices) (string, error) {
-	return p.stepWith(ctx, n, seen, worker.StepOptions{})
+	return p.stepWith(ctx, n, seen, worker.StepOptions{RepeatFailure: n.repeats && ctx.Value(inRace{}) == nil})
 }
 
 func (p *pass) stepWith(ctx context.Context, n *node, seen choices, o worker.StepOptions) (string, error) {

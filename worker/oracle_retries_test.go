@@ -55,7 +55,9 @@ func (p *pass) fallBack(ctx context.Context, n *node, seen choices) error {
 // collect makes three steps, and returns the first of their errors.
 func (p *pass) collect(ctx context.Context, n *node, seen choices) (first error) {
 	for item := range 3 {
-		_, err := p.step(ctx, &node{name: fmt.Sprint(n.name, "/", item), fails: n.fails, errorForm: n.errorForm}, seen)
+		each := *n
+		each.name = fmt.Sprint(n.name, "/", item)
+		_, err := p.step(ctx, &each, seen)
 		if err != nil && !isDown(err) {
 			return err
 		}

@@ -109,6 +109,6 @@ func (t *trial) judgeSignals(s *site, sent []string) {
 }
 
 func (t *trial) cleanUp(_ context.Context, task worker.Task) ([]byte, error) {
-	t.report("the clean-up %s has run", task.ID)
+	t.locked(func() { t.cleanUps = append(t.cleanUps, task.ID) })
 	return nil, nil
 }

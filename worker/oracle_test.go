@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"flag"
 	"fmt"
+	"log/slog"
 	"math/rand/v2"
 	"strings"
 	"sync"
@@ -52,6 +53,16 @@ type trial struct {
 	history     []string
 	// judged counts the comparisons of an act with an earlier one; excused, the steps that were cut off.
 	judged, excused int
+	// cleanUps are those that have run.
+	cleanUps []string
+	// isWarned means that the worker's log has named a kept failure, and isStuck that the run has then failed.
+	isWarned, isStuck bool
+}
+
+// Write takes the log of the handler's worker.
+func (t *trial) Write(line []byte) (int, error) {
+	t.locked(func() { t.isWarned = t.isWarned || strings.Contains(string(line), "StepOptions.RepeatFailure") })
+	return len(line), nil
 }
 
 // A pass is one assignment. Once it is dead, nothing that it does reaches the balancer or has an effect.
@@ -244,7 +255,8 @@ func newTrial(seed uint64, program *node) *trial {
 func (t *trial) start(s *site, attempts int) siteWorker {
 	mortal := intercept(func(inner grpc.ClientStream) grpc.ClientStream { return mortalStream{inner, t} })
 	handler := worker.RetryPolicy{On: []error{errDown}, If: isDown}.Wrap(t.handle)
-	parent := s.work(worker.Handlers{"run": handler, deployedFunction: handler}, worker.Options{}, mortal)
+	options := worker.Options{Log: slog.New(slog.NewTextHandler(t, nil))}
+	parent := s.work(worker.Handlers{"run": handler, deployedFunction: handler}, options, mortal)
 	s.work(worker.Handlers{"child": t.child, "echo": t.child, "clean-up": t.cleanUp}, worker.Options{Slots: 4})
 	s.ok(errorOf(s.Enqueue(s.Context(), client.DurableTask{
 		Function: "run", ID: "run", TTL: 10 * time.Minute, MaxAttempts: attempts,
@@ -259,7 +271,10 @@ func (t *trial) run(s *site) {
 	go func() { sent <- t.send(s.Context(), s) }()
 	var seen choices
 	if outcome, err := s.Wait(s.Context(), "run"); err != nil {
-		t.report("the run has no result: %v", err)
+		t.locked(func() { t.isStuck = t.isWarned })
+		if !t.isStuck {
+			t.report("the run has no result, and the log names no kept failure: %v", err)
+		}
 	} else {
 		s.ok(json.Unmarshal(outcome.Result, &seen))
 		t.locked(func() { t.act(seen) })
@@ -267,7 +282,15 @@ func (t *trial) run(s *site) {
 	acknowledged := <-sent
 	parent.stop()
 	t.goroutines.Wait()
+	if t.isStuck {
+		return
+	}
 	t.judgeSignals(s, acknowledged)
+	t.locked(func() {
+		for _, id := range t.cleanUps {
+			t.faults = append(t.faults, fmt.Sprintf("the clean-up %s has run", id))
+		}
+	})
 }
 
 func TestRun_GeneratedHandlersAreInterrupted_KeepTheirDecisions(t *testing.T) {
@@ -275,7 +298,7 @@ func TestRun_GeneratedHandlersAreInterrupted_KeepTheirDecisions(t *testing.T) {
 	if *oracleCount > 0 {
 		count = *oracleCount
 	}
-	var wrong, judged, excused int
+	var wrong, stuck, judged, excused int
 	for seed := *oracleFirst; seed < *oracleFirst+count; seed++ {
 		trial := newTrial(seed, generate(seed))
 		trial.earlier = generateEarlierLife(seed)
@@ -286,14 +309,21 @@ func TestRun_GeneratedHandlersAreInterrupted_KeepTheirDecisions(t *testing.T) {
 		atSite(t, trial.run)
 		judged += trial.judged
 		excused += trial.excused
+		if trial.isStuck {
+			stuck++
+		}
 		if len(trial.faults) > 0 {
 			wrong++
 			t.Errorf("-oracle.first %d: %s\n%v\n%v\n%s",
 				seed, trial.faults[0], trial.earlier, trial.program, strings.Join(trial.history, "\n"))
 		}
 	}
-	t.Logf("%d of %d handlers went wrong; %d decisions were judged, and %d repeated steps excused",
-		wrong, count, judged, excused)
+	t.Logf("%d of %d handlers went wrong, and %d ended with a kept failure; "+
+		"%d decisions were judged, and %d repeated steps excused",
+		wrong, count, stuck, judged, excused)
+	if count >= 100 && (stuck == 0 || 2*stuck > int(count)) {
+		t.Error("kept failures must end some runs, but most must get a result")
+	}
 	if count >= 100 && (excused == 0 || judged < 10*excused) {
 		t.Error("the kills must cut off some steps, but leave most to be judged")
 	}

@@ -80,19 +80,5 @@ func (p RetryPolicy) Apply(t Task, err error) error {
 	if p.Jitter > 0 {
 		wait -= time.Duration(rand.Float64() * min(p.Jitter, 1) * float64(wait))
 	}
-	names := func() bool { return p.names(err) }
-	return &failure.Error{Err: err, Retry: failure.Yes, After: wait, ByPolicy: true, PolicyNames: names}
-}
-
-// errUnknown is an error that no policy can know.
-var errUnknown = errors.New("")
-
-// names reports whether the policy has retried an error for what it is, and not as it would any other.
-func (p RetryPolicy) names(err error) (named bool) {
-	defer standin.Unnoticed(err)()
-	if slices.ContainsFunc(p.On, func(target error) bool { return errors.Is(err, target) }) {
-		return true
-	}
-	defer func() { named = recover() != nil || named }() // If may assert a type
-	return p.If != nil && !p.If(errUnknown)
+	return &failure.Error{Err: err, Retry: failure.Yes, After: wait, ByPolicy: true}
 }

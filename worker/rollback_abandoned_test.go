@@ -63,13 +63,13 @@ var places = map[string]func(part) part{
 	"in slow tries":  func(p part) part { return releasing(inTries(2, 2*time.Second, p)) },
 }
 
-// inPlaces runs a test for some places, with and without KeepFailures.
+// inPlaces runs a test for some places, with and without RepeatFailures.
 func inPlaces(t *testing.T, title string, names []string, test func(*testing.T, func(payment part) release)) {
 	for _, name := range names {
 		for _, keeps := range []bool{false, true} {
 			t.Run(fmt.Sprintf("%s/%s/keeps=%t", title, name, keeps), func(t *testing.T) {
 				test(t, func(payment part) release {
-					return release{middle: places[name](payment), options: worker.Options{KeepFailures: keeps}}
+					return release{middle: places[name](payment), options: worker.Options{RepeatFailures: !keeps}}
 				})
 			})
 		}
@@ -193,7 +193,7 @@ func TestDeploy_HandlerCatchesTheEnclosingStep_GoesOn(t *testing.T) {
 
 func TestRestart_RetryMendsAnEarlierStep_RepeatsTheLaterOneToo(t *testing.T) {
 	outage := worker.Retry(errors.New("an outage"), 90*time.Second)
-	same := release{middle: func(ctx context.Context, s *shop) error {
+	same := release{options: worker.Options{RepeatFailures: true}, middle: func(ctx context.Context, s *shop) error {
 		flight, hotel := s.step(ctx, "flight", outage), s.step(ctx, "hotel", errDeclined)
 		switch {
 		case flight != nil:
@@ -204,7 +204,7 @@ func TestRestart_RetryMendsAnEarlierStep_RepeatsTheLaterOneToo(t *testing.T) {
 		return nil
 	}}
 	atRollout(t, same, same, func(r *rollout) {
-		r.wantEnd(client.Succeeded, "paid flight hotel no-flight flight no-hotel hotel shipped")
+		r.wantEnd(client.Succeeded, "paid flight hotel no-flight flight hotel shipped")
 	})
 }
 
@@ -217,7 +217,7 @@ func TestRestart_LaterTryCompensatesByAChild_EndsWithItsOwnError(t *testing.T) {
 			}
 			return err
 		})
-	same := release{middle: pay, options: worker.Options{KeepFailures: true}}
+	same := release{middle: pay}
 	atRollout(t, same, same, func(r *rollout) {
 		r.want(r.site, "paid card")
 		if failures := r.failuresWith("STEP_OUTCOME_CHANGED"); failures > 0 {
@@ -235,7 +235,7 @@ func TestRetry_KeptFailureLeavesAnEnclosingStep_CountsEachAttempt(t *testing.T) 
 		return s.step(ctx, "card", errDeclined)
 	}
 	payment := enclosing("pay", worker.StepOptions{}, releasing(declined))
-	only := release{middle: payment, options: worker.Options{KeepFailures: true}}
+	only := release{middle: payment}
 	atRollout(t, only, only, func(r *rollout) {
 		time.Sleep(20 * time.Minute) // all attempts
 		r.wantEnd(client.Failed, "paid card refunded")

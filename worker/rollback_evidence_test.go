@@ -34,7 +34,7 @@ func withEachCatch(t *testing.T, test func(t *testing.T, isCaught func(error) bo
 	for name, isCaught := range catches {
 		for _, keeps := range []bool{false, true} {
 			t.Run(fmt.Sprintf("%s/keeps=%t", name, keeps), func(t *testing.T) {
-				test(t, isCaught, worker.Options{KeepFailures: keeps})
+				test(t, isCaught, worker.Options{RepeatFailures: !keeps})
 			})
 		}
 	}
@@ -79,6 +79,7 @@ func TestRestart_PollerGivesUpAtItsDeadline_RefundsAtOnce(t *testing.T) {
 // pagingOnce returns a job that pages someone if its step fails in the first attempt.
 func pagingOnce(s *shop, isCaught func(error) bool) func(context.Context, worker.Task) error {
 	return func(ctx context.Context, t worker.Task) error {
+		s.repeats.Store(true)
 		err := s.step(ctx, "send", errDeclined)
 		if t.Attempt == 1 && isCaught(err) {
 			later := worker.ChildTask{Delay: 2 * time.Minute}
@@ -222,7 +223,7 @@ func TestDeploy_SafeChangeAfterACaughtError_Continues(t *testing.T) {
 	}
 }
 
-func TestDeploy_ComparisonOfTheTextIsChanged_CallsTheStepBesideItsFallback(t *testing.T) {
+func TestDeploy_ComparisonOfTheTextIsChanged_KeepsTheFailure(t *testing.T) {
 	comparing := func(text string) release {
 		return release{middle: func(ctx context.Context, s *shop) error {
 			err := s.step(ctx, "card", errDeclined)
@@ -233,7 +234,8 @@ func TestDeploy_ComparisonOfTheTextIsChanged_CallsTheStepBesideItsFallback(t *te
 		}}
 	}
 	atRollout(t, comparing(errDeclined.Error()), comparing("reworded"), func(r *rollout) {
-		r.wantEnd(client.Succeeded, "paid card invoiced card shipped")
+		time.Sleep(20 * time.Minute) // all attempts
+		r.wantEnd(client.Failed, "paid card invoiced refunded")
 		r.wantNoRollback()
 	})
 }

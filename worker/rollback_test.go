@@ -211,7 +211,7 @@ func TestDeploy_CodeDoesNotFitTheRun_WaitsForTheRollback(t *testing.T) {
 	const value, name = "STEP_VALUE_INVALID", "STEP_NAME_REUSED"
 	wrapped := changing(calling[datedAccount], func(err error) error { return fmt.Errorf("no account: %w", err) })
 	inStep := func(ctx context.Context, s *shop) error {
-		options := worker.StepOptions{Attempts: 3, Decision: true}
+		options := worker.StepOptions{Attempts: 3}
 		return errorOf(worker.StepWith(ctx, "outer", options, func(ctx context.Context) (int, error) {
 			return 0, calling[datedAccount](ctx, s)
 		}))
@@ -392,15 +392,15 @@ func TestDeploy_RewordedErrorEscapes_WaitsForTheRollback(t *testing.T) {
 		wrap            func(error) error
 		keeps, declares bool
 	}{
-		"by default":                {wrap: plain},
-		"with kept failures":        {wrap: plain, keeps: true},
+		"with repeated failures":    {wrap: plain},
+		"by default":                {wrap: plain, keeps: true},
 		"a fatal error":             {wrap: worker.Fatal},
 		"a sentinel that is listed": {wrap: plain, keeps: true, declares: true},
 	} {
 		t.Run(title, func(t *testing.T) {
 			version := func(declined error) release {
 				r := release{middle: charging(declined, c.wrap(declined), passOn)}
-				r.options.KeepFailures = c.keeps
+				r.options.RepeatFailures = !c.keeps
 				if c.declares {
 					r.options.Errors = []error{declined}
 				}
@@ -417,9 +417,8 @@ func TestDeploy_RewordedErrorEscapes_WaitsForTheRollback(t *testing.T) {
 
 func TestDeploy_HandlerGivesUpWithASavedError_EndsTheRunWithoutBadAdvice(t *testing.T) {
 	giveUp := func(_ context.Context, _ *shop, err error) error { return worker.Fatal(err) }
-	keep := worker.Options{KeepFailures: true}
-	old := release{middle: charging(errDeclined, errDeclined, passOn), options: keep}
-	atRollout(t, old, release{middle: charging(errReworded, errReworded, giveUp), options: keep}, func(r *rollout) {
+	old := release{middle: charging(errDeclined, errDeclined, passOn)}
+	atRollout(t, old, release{middle: charging(errReworded, errReworded, giveUp)}, func(r *rollout) {
 		r.wantRefund("HANDLER_ERROR", "paid card invoiced refunded")
 		r.wantWarnings(r.site, "roll back the deploy", 1)
 		r.wantWarnings(r.site, "--repeat", 0)
@@ -428,7 +427,7 @@ func TestDeploy_HandlerGivesUpWithASavedError_EndsTheRunWithoutBadAdvice(t *test
 
 func TestDeploy_ListedSentinelIsReworded_TakesNoSecondBranchByItself(t *testing.T) {
 	version := func(declined error) release {
-		options := worker.Options{KeepFailures: true, Errors: []error{declined}}
+		options := worker.Options{Errors: []error{declined}}
 		return release{middle: charging(declined, declined, secondBank), options: options}
 	}
 	old, next := version(errDeclined), version(errReworded)

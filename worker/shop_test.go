@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -24,6 +25,8 @@ type shop struct {
 	records int // in saves and results
 	// sentinels is Options.Errors.
 	sentinels []error
+	// repeats is the RepeatFailure of each step.
+	repeats atomic.Bool
 	// edit, if not nil, changes the balancer's frames.
 	edit func(*pb.WorkResponse)
 }
@@ -43,12 +46,21 @@ func (s *shop) effect(name string) (count int) {
 
 // step is a step whose function returns these errors in its first calls.
 func (s *shop) step(ctx context.Context, name string, errs ...error) error {
-	return errorOf(worker.Step(ctx, name, func(context.Context) (int, error) {
+	options := worker.StepOptions{RepeatFailure: s.repeats.Load()}
+	return errorOf(worker.StepWith(ctx, name, options, func(context.Context) (int, error) {
 		if count := s.effect(name); count <= len(errs) {
 			return 0, errs[count-1]
 		}
 		return 1, nil
 	}))
+}
+
+// repeating returns a handler whose calls of shop.step are no decisions.
+func repeating(handler func(context.Context, *shop) error) func(context.Context, *shop) error {
+	return func(ctx context.Context, s *shop) error {
+		s.repeats.Store(true)
+		return handler(ctx, s)
+	}
 }
 
 // slowStep has its effect after a time, unless its context ends first.

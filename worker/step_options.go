@@ -30,9 +30,12 @@ type StepOptions struct {
 	// Fail, Fatal or Snooze never is, nor is a panic.
 	RetryOn []error
 	RetryIf func(error) bool
-	// Decision marks the step's failure as one on which the handler decides, as a saga or a fallback does. Once the
-	// handler has begun something after it, only an operator repeats the step; see client.RetryOptions.
-	// Options.KeepFailures sets it for all steps.
+	// RepeatFailure lets each retry of the task call the step again after a failure, also after a Snooze, and also if
+	// the failure was recorded without this option. Set it if nothing else does the step's work, as in a loop that
+	// collects errors. false: once the handler has begun something after the failure, only an operator repeats the
+	// step; see client.RetryOptions.
+	RepeatFailure bool
+	// Decision exempts the step from Options.RepeatFailures, as a saga or a fallback needs.
 	Decision bool
 }
 

@@ -34,10 +34,10 @@ type StepError = steps.Error
 // If the saved value is no T, as after a deploy, the attempt fails with STEP_VALUE_INVALID whatever the handler
 // returns, and its later calls return ErrSuspended. A job is retried, so a rollback lets it finish.
 //
-// An error of f is returned, and the name stays free. If the handler goes on to begin something, later
-// runs get that error again. In another process it is a copy, which satisfies errors.Is and errors.As, but
-// not == or a type switch; see Options.Errors. If the handler returns the error, a retry calls f again. A
-// panic is treated like an error. docs/reference/passes.md has the rules.
+// An error of f is returned, and the name stays free. If the handler goes on to begin something, later passes and
+// retries get that error again; see StepOptions.RepeatFailure. Otherwise a retry calls f again. In another process the
+// error is a copy, which satisfies errors.Is and errors.As, but not == or a type switch; see Options.Errors. A panic
+// is treated like an error. docs/reference/passes.md has the rules.
 //
 // If ctx is cancelled with the error of another call, as by an errgroup, f's context ends 10 s later, so
 // that f can finish.

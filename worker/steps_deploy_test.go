@@ -49,11 +49,12 @@ func TestStep_DeployChangesTheBranchOfAnyError_KeepsTheFailure(t *testing.T) {
 				s.open(at, order(s, c.undo...))
 				if c.fails {
 					at.wantFailure("HANDLER_ERROR", "no order")
+					s.wantWarnings(at, "kept failure", 1)
 				} else {
 					at.wantResult("ok")
+					s.wantWarnings(at, "WARN", 0)
 				}
 				s.want(at, c.effects)
-				s.wantWarnings(at, "WARN", 0)
 			})
 		})
 	}

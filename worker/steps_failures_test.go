@@ -46,9 +46,9 @@ func TestStep_CaughtFailure_IsReplayed(t *testing.T) {
 }
 
 func TestStep_CopyIsNotRecognized_RunsAgainWithoutAFailedAttempt(t *testing.T) {
-	atNewShop(t, func(ctx context.Context, s *shop) error {
+	atNewShop(t, repeating(func(ctx context.Context, s *shop) error {
 		return saga(ctx, s, equalsDeclined, errDeclined, errDeclined)
-	}, func(at *site, s *shop) {
+	}), func(at *site, s *shop) {
 		at.wantResult("ok")
 		s.want(at, "charge release charge")
 		s.wantWarnings(at, "errors.Is or errors.As", 1)
@@ -56,9 +56,9 @@ func TestStep_CopyIsNotRecognized_RunsAgainWithoutAFailedAttempt(t *testing.T) {
 }
 
 func TestStep_CopyIsNotRecognizedAndItSucceeds_FailsAndKeepsItsValue(t *testing.T) {
-	atNewShop(t, func(ctx context.Context, s *shop) error {
+	atNewShop(t, repeating(func(ctx context.Context, s *shop) error {
 		return saga(ctx, s, equalsDeclined, errDeclined)
-	}, func(at *site, s *shop) {
+	}), func(at *site, s *shop) {
 		at.wantFailure("STEP_OUTCOME_CHANGED", `"charge"`)
 		s.want(at, "charge release charge")
 		at.ok(errorOf(at.RetryTask(at.Context(), "run")))
@@ -68,7 +68,7 @@ func TestStep_CopyIsNotRecognizedAndItSucceeds_FailsAndKeepsItsValue(t *testing.
 }
 
 func TestStep_TwoCopiesAreNotRecognized_TheRunEnds(t *testing.T) {
-	atNewShop(t, func(ctx context.Context, s *shop) error {
+	atNewShop(t, repeating(func(ctx context.Context, s *shop) error {
 		for _, name := range []string{"a", "b"} {
 			if err := s.step(ctx, name, slices.Repeat([]error{errDeclined}, 9)...); !equalsDeclined(err) {
 				return err
@@ -78,7 +78,7 @@ func TestStep_TwoCopiesAreNotRecognized_TheRunEnds(t *testing.T) {
 			}
 		}
 		return nap(ctx)
-	}, func(at *site, s *shop) {
+	}), func(at *site, s *shop) {
 		at.wantResult("ok")
 		s.want(at, "a undo-a b undo-b a")
 	})
@@ -170,7 +170,7 @@ func TestStep_FailuresAreCollected_OneRetryRepeatsAll(t *testing.T) {
 				s := &shop{}
 				var failed atomic.Int32
 				count := func(context.Context, worker.Task, error) { failed.Add(1) }
-				at.work(runs(func(ctx context.Context) error { return handler(ctx, s) }), worker.Options{OnError: count})
+				at.work(runs(func(ctx context.Context) error { return handler(ctx, s) }), worker.Options{OnError: count, RepeatFailures: true})
 				at.begin("")
 				if at.wantResult("ok"); failed.Load() != 1 {
 					at.Errorf("%d attempts have failed", failed.Load())
@@ -180,19 +180,19 @@ func TestStep_FailuresAreCollected_OneRetryRepeatsAll(t *testing.T) {
 	}
 }
 
-func TestStep_HandlerEndsWithAnError_ForgetsTheRightFailures(t *testing.T) {
+func TestStep_HandlerEndsWithAnError_KeepsTheHandledFailure(t *testing.T) {
 	for name, c := range map[string]struct {
 		// end is called once, after "charge" has failed with err, and "release" has followed.
 		end     func(ctx context.Context, s *shop, err error) error
 		effects string
 	}{
 		"wrapped": {func(_ context.Context, _ *shop, err error) error { return fmt.Errorf("order: %w", err) },
-			"charge release charge ship"},
+			"charge release"},
 		"as text": {func(_ context.Context, _ *shop, err error) error { return fmt.Errorf("order: %v", err) },
-			"charge release charge ship"},
-		"panic": {func(_ context.Context, _ *shop, err error) error { panic(err) }, "charge release charge ship"},
+			"charge release"},
+		"panic": {func(_ context.Context, _ *shop, err error) error { panic(err) }, "charge release"},
 		"own Fail": {func(context.Context, *shop, error) error { return worker.Fail("NO", errors.New("sorry")) },
-			"charge release charge ship"},
+			"charge release"},
 		"a bug":            {func(context.Context, *shop, error) error { return errors.New("bug") }, "charge release"},
 		"a panic of a bug": {func(context.Context, *shop, error) error { panic("bug") }, "charge release"},
 		"another step": {func(ctx context.Context, s *shop, _ error) error {
@@ -243,6 +243,7 @@ func TestStep_CleanUpFailsOnce_TheRetryKeepsTheFirstFailure(t *testing.T) {
 
 func TestStep_Polling_GetsPastItsFailures(t *testing.T) {
 	notYet := slices.Repeat([]error{errDeclined}, 4)
+	needNoOption := map[string]bool{"sleeps in a loop": true, "until the attempt times out": true}
 	for name, handler := range map[string]func(context.Context, *shop) error{
 		"Snooze": func(ctx context.Context, s *shop) error {
 			if isDeclined(s.step(ctx, "poll", notYet...)) {
@@ -259,8 +260,7 @@ func TestStep_Polling_GetsPastItsFailures(t *testing.T) {
 		"counts in a checkpoint": func(ctx context.Context, s *shop) error {
 			i, err := worker.Saved[int](ctx, "round")
 			for ; err == nil && isDeclined(s.step(ctx, "poll", notYet...)); i++ {
-				err = errors.Join(save(ctx, fmt.Sprint("log/", i), i), worker.Checkpoint(ctx, "round", i+1),
-					worker.Sleep(ctx, fmt.Sprint("nap/", i), time.Second))
+				err = errors.Join(worker.Checkpoint(ctx, "round", i+1), worker.Sleep(ctx, fmt.Sprint("nap/", i), time.Second))
 			}
 			return err
 		},
@@ -280,6 +280,7 @@ func TestStep_Polling_GetsPastItsFailures(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			atSite(t, func(at *site) {
 				s := &shop{}
+				s.repeats.Store(!needNoOption[name])
 				s.open(at, func(ctx context.Context) error { return handler(ctx, s) })
 				at.ok(errorOf(at.Enqueue(at.Context(), client.DurableTask{
 					Function: "run", ID: "run", MaxAttempts: 3, AttemptTimeout: 40 * time.Second, TTL: 20 * time.Minute,

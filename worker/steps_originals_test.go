@@ -56,12 +56,12 @@ func TestStep_TwoSentinelsLookAlike_EachStepGetsItsOwn(t *testing.T) {
 }
 
 func TestStep_OneOfTwoCopiesMisleads_OnlyThatStepRunsAgain(t *testing.T) {
-	atNewShop(t, func(ctx context.Context, s *shop) error {
+	atNewShop(t, repeating(func(ctx context.Context, s *shop) error {
 		if s.step(ctx, "pay", errDown) != nil {
 			_ = s.step(ctx, "invoice")
 		}
 		return saga(ctx, s, equalsDeclined, errDeclined, errDeclined)
-	}, func(at *site, s *shop) {
+	}), func(at *site, s *shop) {
 		at.wantResult("ok")
 		s.want(at, "pay invoice charge release charge")
 	})
@@ -69,7 +69,7 @@ func TestStep_OneOfTwoCopiesMisleads_OnlyThatStepRunsAgain(t *testing.T) {
 
 func TestStep_CopyOfADecisionMisleads_FailsWithoutCallingIt(t *testing.T) {
 	atNewShop(t, func(ctx context.Context, s *shop) error {
-		_, err := worker.StepWith(ctx, "charge", worker.StepOptions{Decision: true}, func(context.Context) (int, error) {
+		_, err := worker.Step(ctx, "charge", func(context.Context) (int, error) {
 			return s.effect("charge"), errDeclined
 		})
 		if !equalsDeclined(err) {

@@ -59,9 +59,9 @@ func TestStep_CopyChangesALaterCall_RunsAgain(t *testing.T) {
 			return errorOf(worker.Start(ctx, "tell", echoes([]string{fmt.Sprint(missing)})[0]))
 		}, "find log find missing=true"},
 	} {
-		handler := func(ctx context.Context, s *shop) error {
+		handler := repeating(func(ctx context.Context, s *shop) error {
 			return findThen(ctx, s, errDeclined, func(missing bool) error { return c.decide(ctx, s, missing) })
-		}
+		})
 		check := func(at *site, s *shop) {
 			at.wantResult("ok")
 			s.want(at, c.effects)

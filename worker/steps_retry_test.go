@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"strings"
 	"testing"
@@ -35,85 +34,46 @@ func payAll(ctx context.Context, s *shop, down string, sentinel error) (first er
 	return first
 }
 
-func TestRetry_StepsFailWithOneSentinel_RepeatsOnlyTheReturnedOnes(t *testing.T) {
-	for down, effects := range map[string]string{
-		"ann/1 cy/1 cy/2":              "ann/1 ann/2 bob/1 cy/1 cy/2 cy/2",
-		"ann/1 ann/2 bob/1":            "ann/1 ann/2 bob/1 bob/2 cy/1 ann/2",
-		"ann/1 ann/2 bob/1 bob/2 cy/1": "ann/1 ann/2 bob/1 bob/2 cy/1 cy/2 ann/2 bob/2",
-	} {
-		for _, sentinel := range []error{errDeclined, io.EOF} {
-			handler := func(ctx context.Context, s *shop) error { return payAll(ctx, s, down, sentinel) }
-			atShop(t, handler, func(at *site, s *shop) {
-				at.wantFailure("HANDLER_ERROR", sentinel.Error())
-				at.retry()
-				at.wantResult("ok")
-				s.want(at, effects)
-			})
-		}
-	}
-}
-
-func TestRetry_ErrorQuotesALongerText_KeepsTheShorter(t *testing.T) {
-	for _, text := range []string{"item 12", "item 1 is sold out"} {
-		atShop(t, func(ctx context.Context, s *shop) error {
-			_ = s.step(ctx, "short", errors.New("item 1"))
-			long := s.step(ctx, "long", errors.New(text))
-			if err := s.step(ctx, "report"); err != nil || long == nil {
-				return err
-			}
-			return fmt.Errorf("item 100: %s", long.Error())
-		}, func(at *site, s *shop) {
-			at.wantFailure("HANDLER_ERROR", text)
+func TestRetry_StepsFailWithOneSentinel_RepeatsOnlyWhatIsNotHandled(t *testing.T) {
+	for _, sentinel := range []error{errDeclined, io.EOF} {
+		handler := func(ctx context.Context, s *shop) error { return payAll(ctx, s, "ann/1 cy/1 cy/2", sentinel) }
+		atShop(t, handler, func(at *site, s *shop) {
+			at.wantFailure("HANDLER_ERROR", sentinel.Error())
 			at.retry()
 			at.wantResult("ok")
-			s.want(at, "short long report long")
+			s.want(at, "ann/1 ann/2 bob/1 cy/1 cy/2 cy/2")
 		})
 	}
 }
 
-func TestRetry_Policy_RepeatsHandledStepsOnlyIfItNamesTheError(t *testing.T) {
-	for name, c := range map[string]struct {
-		policy  worker.RetryPolicy
-		repeats bool
-	}{
-		"On":            {worker.RetryPolicy{On: []error{errDown}}, true},
-		"If":            {worker.RetryPolicy{If: isDown}, true},
-		"neither":       {worker.RetryPolicy{}, false},
-		"If for others": {worker.RetryPolicy{If: func(err error) bool { return !errors.Is(err, io.EOF) }}, false},
-	} {
-		t.Run(name, func(t *testing.T) {
-			atShop(t, func(ctx context.Context, s *shop) error {
-				if s.step(ctx, "charge", errDeclined) == nil {
-					return nil
-				}
-				return c.policy.Apply(worker.Task{}, cmp.Or(s.step(ctx, "invoice"), errDown))
-			}, func(at *site, s *shop) {
-				if c.repeats {
-					at.wantResult("ok")
-					s.want(at, "charge invoice charge")
-					s.wantWarnings(at, "StepOptions.Decision", 1)
-				} else {
-					at.wantFailure("HANDLER_ERROR", "down")
-					s.want(at, "charge invoice")
-				}
-			})
+func TestRetry_PolicyNamesTheError_RepeatsNoHandledStep(t *testing.T) {
+	for _, policy := range []worker.RetryPolicy{{On: []error{errDown}}, {If: isDown}, {}} {
+		atShop(t, func(ctx context.Context, s *shop) error {
+			if s.step(ctx, "charge", errDeclined) == nil {
+				return nil
+			}
+			return policy.Apply(worker.Task{}, cmp.Or(s.step(ctx, "invoice"), errDown))
+		}, func(at *site, s *shop) {
+			at.wantFailure("HANDLER_ERROR", "down")
+			s.want(at, "charge invoice")
+			s.wantWarnings(at, "StepOptions.RepeatFailure", 3) // in each attempt
 		})
 	}
 }
 
 func TestRetry_FailuresAreCollectedInsideAStep_OneRetryRepeatsAll(t *testing.T) {
-	atShop(t, func(ctx context.Context, s *shop) error {
+	atShop(t, repeating(func(ctx context.Context, s *shop) error {
 		return errorOf(worker.Step(ctx, "batch", func(ctx context.Context) (_ int, first error) {
 			for _, name := range strings.Fields("a b c d") {
 				first = cmp.Or(first, s.step(ctx, name, errors.New(name+" is down")))
 			}
 			return 1, first
 		}))
-	}, func(at *site, s *shop) {
+	}), func(at *site, s *shop) {
 		at.wantFailure("HANDLER_ERROR", "a is down")
 		at.retry()
 		at.wantResult("ok")
-		s.want(at, "a b c d a d b c")
+		s.want(at, "a b c d a b c d")
 	})
 }
 

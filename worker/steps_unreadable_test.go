@@ -25,7 +25,7 @@ func misread(ctx context.Context) error { return save(ctx, "pay", time.Time{}) }
 // serve starts a worker that writes its log to s, at the default log level.
 func (s *shop) serve(at *site, h worker.Handlers) siteWorker {
 	log := slog.New(slog.NewTextHandler(s, nil))
-	return at.work(h, worker.Options{Log: log, LogErrorText: true, KeepFailures: true})
+	return at.work(h, worker.Options{Log: log, LogErrorText: true})
 }
 
 // fallbacks are the things that a handler may try after it has caught the error for an unreadable saved value.

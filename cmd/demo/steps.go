@@ -92,7 +92,7 @@ func newOrderWorker() *cobra.Command {
 			return err
 		}
 		ctx := beginNode(cmd, args[1])
-		options := worker.Options{ID: args[0], KeepFailures: true, DrainTimeout: time.Second}
+		options := worker.Options{ID: args[0], DrainTimeout: time.Second}
 		err = worker.Run(ctx, conn, worker.Handlers{"order": order(args[0])}, options)
 		return errors.Join(err, conn.Close())
 	}

@@ -55,7 +55,7 @@ func (s *shop) runAll(ctx context.Context, program []statement) error {
 func (s *shop) run(ctx context.Context, x statement) error {
 	switch x.Kind {
 	case "pay":
-		o := worker.StepOptions{Decision: true, Attempts: x.Attempts, Backoff: 2 * time.Second}
+		o := worker.StepOptions{Attempts: x.Attempts, Backoff: 2 * time.Second}
 		return s.outcome(x, worker.DoWith(ctx, x.Name, o, func(ctx context.Context) error { return s.callBank(ctx, x) }))
 	case "child":
 		_, err := worker.Call(ctx, x.Name, s.childTask("run", x))

@@ -168,7 +168,7 @@ func (r *Run) outcomeOf(ctx context.Context, c *child, expired bool) *pb.Input {
 func (r *Run) callChild(ctx context.Context, h worker.Handler, c *child) ([]byte, error) {
 	ctx, _ = Context(ctx) // its output is not its parent's
 	c.run.Children, c.run.MaxPayload, c.run.Errors = r.Children, r.MaxPayload, r.Errors
-	c.run.KeepFailures = r.KeepFailures
+	c.run.RepeatFailures = r.RepeatFailures
 	var now time.Duration
 	r.locked(func() { now = r.ledger.now })
 	if c.called { // the child's timeouts pass with its parent's time

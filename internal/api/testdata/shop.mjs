@@ -93,4 +93,4 @@ async function handle(task, ctx) {
 
 const [balancer, token] = process.argv.slice(2);
 const logger = { info() {}, warn: console.error };
-await new Worker({ balancer, token, logger, keepFailures: true }).task("ask", handle).task("internal", handle).run();
+await new Worker({ balancer, token, logger }).task("ask", handle).task("internal", handle).run();

@@ -101,7 +101,7 @@ async def handle(ctx: Context, payload: bytes) -> None:
     report("finish", path)
 
 
-worker = Worker(sys.argv[1], token=sys.argv[2], keep_failures=True)
+worker = Worker(sys.argv[1], token=sys.argv[2])
 worker.task("ask")(handle)
 worker.task("internal")(handle)
 worker.run()

@@ -38,7 +38,7 @@ func undoesOrder(ctx context.Context, _ worker.Task) ([]byte, error) {
 func TestFailedStep_EachCommand_NamesIt(t *testing.T) {
 	b := startBalancer(t, worker.Handlers{"order": undoesOrder})
 	b.want(t, cli.OK, `.*`, "enqueue", "--id", "o", "order", "x")
-	b.want(t, cli.Failed, `ERROR: [^\n]*declined\n.*o has failed in the step charge\n`, "wait", "o")
+	b.want(t, cli.Failed, `ERROR: [^\n]*declined\n.*o has failed in the step charge\n.*`, "wait", "o")
 	b.want(t, cli.OK, `.*\nfailure +step charge: HANDLER_ERROR: .*`, "get", "o")
 	b.want(t, cli.OK, `.*\norder +o +FAILED [^\n]* step charge: HANDLER_ERROR.*`, "tree", "o")
 	b.want(t, cli.OK, `.*declined\) in the step charge;.*`, "explain", "o")

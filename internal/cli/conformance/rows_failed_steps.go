@@ -63,7 +63,7 @@ func progressIsHeld(x *scene) {
 }
 
 func failedStepsAreReported(x *scene) {
-	charge := script.Action{Do: "step", Name: "charge", Attempts: 2, BackoffMs: 1}
+	charge := script.Action{Do: "step", Name: "charge", Attempts: 2, BackoffMs: 1, Decision: new(false)}
 	handler := append(saga(charge, step("release"), sleep("nap"), raise("first")), orElse(step("mail")))
 	r := x.newHandlerRun(handler)
 	reported := func() (names []string) {

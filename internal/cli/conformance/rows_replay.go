@@ -7,13 +7,13 @@ import (
 )
 
 // replayRows are ordinary handlers with the effects that docs/reference/passes.md gives them.
-var replayRows = slices.Concat(sagaRows, fallbackRows, collectedRows, pollerRows, deployRows, checkpointRows)
+var replayRows = slices.Concat(sagaRows, fallbackRows, collectedRows, stuckRows, pollerRows, deployRows, checkpointRows)
 
 var sagaRows = []Row{
-	story{handler: calls{step("reserve"), decision("charge"), step("ship")}, acts: []act{
+	story{handler: calls{step("reserve"), step("charge"), step("ship")}, acts: []act{
 		{busy: "charge", ran: "reserve charge", ends: fails},
 		{ran: "charge ship", ends: succeeds},
-	}}.row("not-handled", "A failure after which nothing has begun is repeated, also that of a decision."),
+	}}.row("not-handled", "A failure after which nothing has begun is repeated."),
 
 	story{handler: saga(step("charge"), step("release"), sleep("nap")), acts: []act{
 		{declined: "charge", ran: "charge release", ends: suspends},
@@ -27,14 +27,9 @@ var sagaRows = []Row{
 
 	story{handler: saga(step("charge"), step("release"), raise("wrap")), acts: []act{
 		{declined: "charge", ran: "charge release", ends: fails},
-		{ran: "charge ship", ends: succeeds},
-	}}.row("saga-raises", "If it raises an error that wraps the decline, a retry charges again."),
-
-	story{handler: saga(decision("charge"), step("release"), raise("wrap")), acts: []act{
-		{declined: "charge", ran: "charge release", ends: fails},
 		{ends: fails},
 		{repeat: "*", ran: "charge ship", ends: succeeds},
-	}}.row("saga-decides", "If the charge is a decision, only an operator repeats it."),
+	}}.row("saga-raises", "If it raises an error that wraps the decline, only an operator repeats the charge."),
 
 	story{policy: script.RetryAll, handler: saga(step("charge"), step("release"), raise("bug")), acts: []act{
 		{declined: "charge", ran: "charge release", ends: retries},
@@ -46,80 +41,95 @@ var sagaRows = []Row{
 }
 
 var fallbackRows = []Row{
-	story{handler: payout(step, raise("last")), acts: []act{
+	story{handler: payout(raise("last")), acts: []act{
 		{busy: "ann/1 bob/1 bob/2", ran: "ann/1 ann/2 bob/1 bob/2", ends: fails},
 		{busy: "bob/2", ran: "bob/2", ends: fails},
 		{ran: "bob/2", ends: succeeds},
 	}}.row("fallback-loop", "A loop has paid Ann through a second bank, and fails for Bob. Retries pay only Bob."),
 
-	story{policy: script.RetryBusy, handler: payout(step, raise("first")), acts: []act{
+	story{policy: script.RetryBusy, handler: payout(raise("first")), acts: []act{
 		{busy: "ann/1 ann/2 bob/1", ran: "ann/1 ann/2 bob/1 bob/2", ends: retries},
-		{ran: "ann/2", ends: succeeds},
-	}}.row("fallback-collected", "The same holds if the loop goes on, and raises the first error at its end."),
-
-	story{handler: payout(step, raise("quote")), acts: []act{
-		{busy: "ann/1 ann/2 bob/1", ran: "ann/1 ann/2 bob/1 bob/2", ends: fails},
-		{ends: fails},
+		{ends: retries},
 		{repeat: "ann/2", ran: "ann/2", ends: succeeds},
-	}}.row("fallback-alike", "An error that quotes one of several equal texts repeats none. An operator can name one."),
+	}}.row("fallback-collected", "If the loop has gone on to Bob, both of Ann's failures stay. An operator can name one."),
 
-	story{handler: payout(decision, step("report"), raise("retry")), acts: []act{
+	story{handler: calls{collect(step("charge"), step("invoice")), raise("quote")}, acts: []act{
+		{busy: "charge", ran: "charge invoice", ends: fails},
+		{ends: fails},
+	}}.row("fallback-quotes", "An error that quotes a handled failure does not repeat it."),
+
+	story{handler: payout(step("report"), raise("retry")), acts: []act{
 		{busy: "ann/1 bob/1 bob/2", ran: "ann/1 ann/2 bob/1 bob/2 report", ends: retries},
-		{ran: "bob/2", ends: succeeds},
-	}}.row("fallback-decides", "The handler's own `Retry` leaves out the steps that are decisions."),
+		{ends: retries},
+	}}.row("fallback-retries", "Nor does the handler's own `Retry`."),
 
 	story{handler: calls{collect(step("charge"), step("invoice")), raise("snooze")}, acts: []act{
-		{busy: "charge", ran: "charge invoice", ends: snoozes, warns: "charge"},
-		{ran: "charge", ends: succeeds},
-	}}.row("fallback-snoozes", "A snooze repeats a handled step, and the worker warns with its name."),
-
-	story{handler: calls{collect(decision("charge"), step("invoice")), raise("snooze")}, acts: []act{
 		{busy: "charge", ran: "charge invoice", ends: snoozes},
 		{ends: snoozes},
-	}}.row("decision-snoozes", "A snooze does not repeat a decision."),
+	}}.row("fallback-snoozes", "Nor does a snooze."),
 }
 
 var collectedRows = []Row{
 	mendedByOneRetry("", raise("group"), fails).row("collected-group",
-		"A handler collects errors. If it raises them as a group, one retry repeats them all."),
-	mendedByOneRetry("", raise("first"), fails).row("collected-first",
-		"If it raises the first, one retry is enough too: the others are repeated as they escape."),
-	mendedByOneRetry("", raise("retry"), retries).row("collected-retry", "Its own `Retry` repeats them all."),
-	mendedByOneRetry("", raise("fail"), fails).row("collected-fail", "So does a retry after its own `Fail`."),
+		"A handler collects the errors of steps that are no decisions, and raises a group. One retry repeats them all."),
+	mendedByOneRetry("", raise("first"), fails).row("collected-first", "The same holds if it raises the first."),
+	mendedByOneRetry("", raise("retry"), retries).row("collected-retry", "So it does after its own `Retry`."),
+	mendedByOneRetry("", raise("fail"), fails).row("collected-fail", "So it does after its own `Fail`."),
 	mendedByOneRetry(script.RetryBusy, raise("busy"), retries).row("collected-policy",
-		"So does a new error that its retry policy names."),
+		"So it does after a new error that its retry policy takes."),
+	mendedByOneRetry("", raise("bug"), fails).row("collected-other", "So it does after any other error."),
 
-	story{policy: script.RetryBusy, handler: mailing(raise("last")), acts: []act{
-		{busy: "ada bo cy", ran: "ada bo cy di", ends: retries},
-		{busy: "ada", ran: "cy bo ada", ends: retries},
-		{ran: "ada", ends: succeeds},
-	}}.row("collected-last", "If it raises the last, an attempt fails only with an error that is fresh."),
-
-	story{handler: append(calls{orElse(step("optional"))}, mailing(raise("quote"))...), acts: []act{
+	story{handler: append(calls{orElse(step("optional"))}, mailing(repeated, raise("quote"))...), acts: []act{
 		{busy: "optional bo", ran: "optional ada bo cy di", ends: fails},
 		{ran: "bo", ends: succeeds},
-	}}.row("collected-quote", "An error that quotes a failure in full repeats that, and no other."),
+	}}.row("collected-beside-kept", "The failure of a decision before them stays."),
 
-	story{handler: mailing(raise("bug")), acts: []act{
+	story{handler: mailing(step, raise("bug")), acts: []act{
 		{busy: "bo di", ran: "ada bo cy di", ends: fails},
 		{ran: "di", ends: fails},
 		{repeat: "*", ran: "bo", ends: succeeds},
-	}}.row("collected-other", "Any other error repeats only what was not handled. An operator repeats the rest."),
-
-	story{
-		policy:  script.RetryBusy,
-		handler: calls{{Do: "all", Calls: calls{step("a"), step("b"), step("c")}}, step("report"), raise("first")},
-		acts: []act{
-			{busy: "a c", ran: "a b c report", parallel: true, ends: retries},
-			{ran: "a c", parallel: true, ends: succeeds},
-		},
-	}.row("collected-parallel", "Of parallel steps, one retry repeats all that have failed."),
+	}}.row("collected-kept", "Of decisions, a retry repeats only what was not handled. An operator repeats the rest."),
 }
 
 func mendedByOneRetry(policy string, end script.Action, first ending) story {
-	return story{policy: policy, handler: mailing(end), acts: []act{
+	return story{policy: policy, handler: mailing(repeated, end), acts: []act{
 		{busy: "ada bo cy", ran: "ada bo cy di", ends: first},
 		{ran: "ada bo cy", ends: succeeds},
+	}}
+}
+
+// stuckRows have the kinds of handler that a kept failure stops.
+var stuckRows = []Row{
+	freedByDeploy("flaky b", func(flaky script.Action) calls {
+		return calls{collect(flaky), collect(step("b")), raise("fail")}
+	}).row("stuck-loop", "A loop collects errors. The log names the kept failure, and `decision: false` frees it."),
+
+	freedByDeploy("flaky alert", func(flaky script.Action) calls {
+		return calls{collect(flaky, step("alert")), raise("first")}
+	}).row("stuck-alert", "The same holds for an alert before the error is raised."),
+
+	freedByDeploy("flaky other report", func(flaky script.Action) calls {
+		return calls{{Do: "all", Calls: calls{flaky, step("other")}}, step("report"), raise("first")}
+	}).row("stuck-parallel", "The same holds for parallel branches."),
+
+	story{handler: snoozing(step("flaky")), acts: []act{
+		{busy: "flaky", ran: "flaky", writes: "status=waiting", ends: snoozes, warns: "flaky"},
+		{ends: snoozes},
+		{deploy: snoozing(repeated("flaky")), ran: "flaky", ends: succeeds},
+	}}.row("stuck-poller", "The same holds for a poller that notes its status and snoozes."),
+}
+
+func snoozing(poll script.Action) calls {
+	return calls{collect(poll, setStatus("waiting")), raise("snooze")}
+}
+
+// freedByDeploy is a handler around the step "flaky", which fails once, and which a deploy then marks as no decision.
+func freedByDeploy(ran string, around func(flaky script.Action) calls) story {
+	handler := around(step("flaky"))
+	return story{handler: handler, acts: []act{
+		{busy: "flaky", ran: ran, parallel: handler[0].Do == "all", ends: fails, warns: "flaky"},
+		{ends: fails},
+		{deploy: around(repeated("flaky")), ran: "flaky", ends: succeeds},
 	}}
 }
 

@@ -6,9 +6,12 @@ import "reparto/internal/cli/conformance/script"
 type calls = []script.Action
 
 func step(name string) script.Action { return script.Action{Do: "step", Name: name} }
-func decision(name string) script.Action {
-	return script.Action{Do: "step", Name: name, Decision: true}
+
+// repeated is a step that is no decision.
+func repeated(name string) script.Action {
+	return script.Action{Do: "step", Name: name, Decision: new(false)}
 }
+
 func sleep(name string) script.Action { return script.Action{Do: "sleep", Name: name, AfterMs: 1000} }
 
 func setStatus(value string) script.Action {
@@ -46,17 +49,17 @@ func onStatus(status int, handler calls) calls {
 }
 
 // payout pays Ann and Bob, each through the first of two banks that works, and makes the last calls at the end.
-func payout(firstBank func(name string) script.Action, last ...script.Action) calls {
+func payout(last ...script.Action) calls {
 	return append(calls{
-		orElse(firstBank("ann/1"), collect(step("ann/2"))),
-		orElse(firstBank("bob/1"), collect(step("bob/2"))),
+		orElse(step("ann/1"), collect(step("ann/2"))),
+		orElse(step("bob/1"), collect(step("bob/2"))),
 	}, last...)
 }
 
 // mailing mails four people and collects the errors, each of which has its own text.
-func mailing(end script.Action) (handler calls) {
+func mailing(mailTo func(name string) script.Action, end script.Action) (handler calls) {
 	for _, name := range []string{"ada", "bo", "cy", "di"} {
-		mail := step(name)
+		mail := mailTo(name)
 		mail.Message = "no answer for " + name
 		handler = append(handler, collect(mail))
 	}

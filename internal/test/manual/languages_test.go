@@ -98,7 +98,7 @@ func goModule(s source) string {
 			code += fmt.Sprintf("var %s = runner.Action(%[1]q)\n", name)
 		}
 	}
-	options, functions := "worker.Options{KeepFailures: true}", ""
+	options, functions := "worker.Options{}", ""
 	if s.declares("options") {
 		options = "options"
 	}
@@ -149,7 +149,7 @@ func buildPython(t *testing.T, dir string, pages []source) programs {
 			name, _, _ := strings.Cut(function, " ")
 			own += fmt.Sprintf("; %s = runner.own(%q)", snakeCase(name), name)
 		}
-		const given = "; import reparto as sdk; client = sdk.Client(); worker = sdk.Worker(keep_failures=True)"
+		const given = "; import reparto as sdk; client = sdk.Client(); worker = sdk.Worker()"
 		writeFile(t, filepath.Join(dir, s.name(), "page.py"), own+given+s.module)
 		for name, code := range s.files {
 			writeFile(t, filepath.Join(dir, s.name(), name), own+"  "+code)
@@ -207,7 +207,7 @@ func typeScriptModule(s source) string {
 		head += "const client = sdk.createClient();"
 	}
 	if !s.declares("worker") {
-		head += "const worker = new sdk.Worker({ keepFailures: true });"
+		head += "const worker = new sdk.Worker();"
 	}
 	functions := strings.Join(functionsOf(s.module), ", ")
 	return head + s.module + "export { client, worker }; export const functions = {" + functions + "};\n"

@@ -222,7 +222,7 @@ func serveOrders(e *example) {
 			return err
 		})
 	}
-	e.balancer.Work(worker.Handlers{"order": order}, worker.Options{KeepFailures: true})
+	e.balancer.Work(worker.Handlers{"order": order}, worker.Options{})
 }
 
 func checkRepairs(e *example) {

@@ -14,3 +14,7 @@ s/ServerInfo\(features=\[/&"0.12", /
 # TypeScript
 s/yield \{ (ack|limits): \{/& features: ["0.12"],/
 s/features: \["cluster-views"/&, "0.12"/
+
+# The upgrade step for Go's KeepFailures, without which the helpers of many other tests would not compile.
+/worker\.Options\{|Run\{/ s/KeepFailures: ([a-z.]+)/RepeatFailures: !\1/
+s/(run|options)\.KeepFailures = /\1.RepeatFailures = !/

@@ -65,14 +65,12 @@ func (f *findings) checkFailuresRepeated(s *story) {
 }
 
 // mayForget reports whether an attempt may call a failed step again that an earlier one has undone. That takes an
-// operator who asks for it, or a verdict of the handler's own unless the step is a decision.
+// operator who asks for it, or a step with RepeatFailure.
 func (f *findings) mayForget(s *story, undone namedCall, number int) bool {
 	was, is := f.history.stretchOf(s, undone.attempt), f.history.stretchOf(s, number)
 	askedFor := was.rewinds != is.rewinds || was.retries != is.retries && s.failed.repeat != nil
 	if askedFor || !f.storedOnce(s) {
 		return true
 	}
-	isDecision := func(m move) bool { return m.Name == undone.name && m.Decision }
-	repeatsAll := func(a *attempt) bool { return a.ownVerdict && undone.attempt <= a.number && a.number < number }
-	return !slices.ContainsFunc(s.script.Moves, isDecision) && slices.ContainsFunc(s.attempts, repeatsAll)
+	return slices.ContainsFunc(s.script.Moves, func(m move) bool { return m.Name == undone.name && m.Repeats })
 }

@@ -19,7 +19,7 @@ type move struct {
 	Name     string
 	Takes    time.Duration // of a step, a page or a sleep
 	Catches  bool          // the handler goes on after the failure of a child
-	Decision bool          // a tried step is one
+	Repeats  bool          // a tried step has RepeatFailure
 	children []*story      // models, which history.starting copies
 }
 
@@ -69,7 +69,7 @@ func (b *batch) addMoves(s *story, levels int) {
 		} else if m.Kind == nap {
 			m.Takes *= 5
 		}
-		m.Decision = m.Kind == tryStep && i%2 == 1
+		m.Repeats = m.Kind == tryStep && i%2 == 0
 		s.script.Moves = append(s.script.Moves, m)
 	}
 	if b.w.plan.has(signals) && levels > 0 {
@@ -147,7 +147,7 @@ var errDeclined = errors.New("declined")
 
 // try records which branch the handler takes after a step whose second run would succeed.
 func (r mover) try(ctx context.Context, m move) error {
-	options := worker.StepOptions{Decision: m.Decision}
+	options := worker.StepOptions{RepeatFailure: m.Repeats}
 	_, err := worker.StepWith(ctx, m.Name, options, func(context.Context) (string, error) {
 		return "", r.record(triedBody, m.Name, func() (_ string, err error) {
 			r.h.locked(func() {

@@ -137,7 +137,6 @@ func (w *world) handle(ctx context.Context, t worker.Task, name string, l *life)
 		}
 		return nil, errors.Join(ctx.Err(), alive.Err())
 	}
-	defer w.history.locked(func() { a.ownVerdict = err != nil })
 	switch failure := errors.New(strings.Repeat("x", s.Message+1)); {
 	case s.Snoozes && t.Attempt == 1:
 		return nil, worker.Snooze(3 * time.Second)

@@ -73,7 +73,7 @@ class Handler:
                 raise (ExamBusy if kind == "busy" else ExamDeclined)(call.get("message", ""))
             return self._ctx.step_key() if call.get("key") else ""
 
-        options: Any = {name: call[name] for name in ("attempts", "decision") if call.get(name)}
+        options: Any = {name: call[name] for name in ("attempts", "decision") if name in call}
         if call.get("backoff_ms"):
             options["backoff"] = call["backoff_ms"] / 1000
         value = await self._ctx.step(call["name"], function, **options)

@@ -57,7 +57,7 @@ async def test_a_poller_that_passes_on_its_last_error_is_refunded_at_once(shop, 
 async def test_a_job_that_pages_only_in_its_first_attempt_calls_its_step_again(shop):
     async def main(ctx: Context) -> None:
         try:
-            await card(shop, ctx, ConnectionError)
+            await card(shop, ctx, ConnectionError, decision=False)
         except ConnectionError:
             if ctx.attempt == 1:
                 await shop.do(ctx, "paged")
@@ -144,7 +144,7 @@ async def test_a_run_continues_after_a_safe_change_behind_a_caught_error(
     assert "roll back" not in shop.caplog.text
 
 
-async def test_a_changed_comparison_of_the_text_calls_the_step_beside_its_fallback(shop):
+async def test_a_changed_comparison_of_the_text_keeps_the_failure(shop):
     async def middle(ctx, new):
         try:
             await card(shop, ctx, functools.partial(Declined, "no funds"))
@@ -154,7 +154,7 @@ async def test_a_changed_comparison_of_the_text_calls_the_step_beside_its_fallba
             await shop.do(ctx, "invoiced")
 
     await shop.runs.run(shop.order(middle), **AS_JOB)
-    assert shop.effects == ["paid", "card", "invoiced", "card", "shipped"]
+    assert shop.effects == ["paid", "card", "invoiced", "shipped"]
 
 
 class Library:

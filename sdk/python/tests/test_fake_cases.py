@@ -1,5 +1,6 @@
 """The fake and a balancer give the cases of sdk/fake-cases.json the same outcomes."""
 
+import contextlib
 import json
 from datetime import datetime, timedelta, timezone
 
@@ -28,6 +29,15 @@ def worker(balancer):
     def later(ctx: Context, ms: int) -> None:
         if ctx.attempt == 1:
             raise Snooze(ms / 1000) if ctx.function == "snooze" else Retry(after=ms / 1000)
+
+    @worker.task("fallback")
+    def fallback(ctx: Context) -> None:
+        with contextlib.suppress(ZeroDivisionError):
+            ctx.step("first", lambda: 1 / (ctx.attempt - 1))
+            raise AssertionError("the first step has run beside its fallback")
+        ctx.step("second", int)
+        if ctx.attempt == 1:
+            raise Snooze(0.001)
 
     return worker
 

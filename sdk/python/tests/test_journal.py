@@ -183,7 +183,7 @@ def test_record_is_sent_again_after_an_error():
 def test_many_retries_do_not_fill_the_journal():
     async def main(ctx: Context) -> None:
         try:
-            await ctx.step("poll", down if ctx.attempt < 50 else int)
+            await ctx.step("poll", down if ctx.attempt < 50 else int, decision=False)
         except Down:
             await ctx.step(f"log/{ctx.attempt}", int)
             raise

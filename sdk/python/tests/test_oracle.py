@@ -24,7 +24,8 @@ def seeds(count):
     return range(int(first), int(end))
 
 
-def judge(seed, kills, plain):
+def judge(seed, kills, plain, caplog):
+    caplog.clear()
     program, world = programs.generate(seed, plain), World(seed, kills, plain)
     world.outages = 3 * (seed % 5 == 0)
     if "REPARTO_TEST_SEEDS" in os.environ:
@@ -54,7 +55,8 @@ def judge(seed, kills, plain):
     finally:
         loop.close()
     doomed = any(node.fails is programs.ALWAYS for node in program.walk())
-    if world.reason not in ("", *["HANDLER_ERROR", "DEPENDENCY_FAILED"] * doomed):
+    is_kept = world.reason == "HANDLER_ERROR" and "kept failure" in caplog.text
+    if not is_kept and world.reason not in ("", *["HANDLER_ERROR", "DEPENDENCY_FAILED"] * doomed):
         world.faults.append(f"it ends with {world.reason}")
     return world
 
@@ -67,10 +69,10 @@ def test_random_handlers_keep_their_decisions(plain, kills, count, caplog, monke
     # The age of an attempt by the real clock would reach the journal.
     clock = SimpleNamespace(monotonic=lambda: current.get()._received)
     monkeypatch.setattr("reparto._steps.course.time", clock)
-    caplog.set_level(logging.ERROR, "reparto")
+    caplog.set_level(logging.WARNING, "reparto")
     faults, totals = {}, Counter()
     for seed in seeds(count):
-        world = judge(seed, kills, plain)
+        world = judge(seed, kills, plain, caplog)
         totals.update(judged=world.judged, excused=world.excused, killed=world.killed)
         totals.update(programs=1, succeeded=not world.reason)
         if world.faults:

@@ -40,11 +40,11 @@ async def test_keep_failures_repeats_no_step_beside_its_fallback(ending, keeps, 
     async with testing.FakeClient(worker) as fake:
         await fake.run("main")
     assert banks.calls == ["first", "second"] + ([] if keeps else ["first"])
-    assert ("keep_failures=True" in caplog.text) != keeps
+    assert ("kept failure of 'first'" in caplog.text) == keeps
 
 
 async def test_kept_failure_that_ends_the_task_names_its_remedy(caplog):
-    banks, worker = Banks(), Worker(keep_failures=True)
+    banks, worker = Banks(), Worker()
 
     @worker.task("collect")
     def collect(ctx: Context) -> None:
@@ -146,7 +146,7 @@ async def test_plan_says_whether_the_step_before_a_fallback_runs_again(runs, fal
         await ctx.on_abort("undo", "other")
         await ctx.step("reserve", lambda: None)
         try:
-            await ctx.step("first", lambda: banks.call("first"), decision=True)
+            await ctx.step("first", lambda: banks.call("first"))
         except ConnectionError:
             if fallback == "clean-up":
                 await ctx.on_abort("refund", "other")

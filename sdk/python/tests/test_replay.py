@@ -382,7 +382,7 @@ async def maps_in_threads(steps):
 )
 async def test_one_retry_repeats_all_collected_failures(app, effects, collect):
     async def main(ctx: Context) -> None:
-        await collect([partial(ctx.step, f"{i}", effects.of(i, 1)) for i in range(12)])
+        await collect([partial(ctx.step, f"{i}", effects.of(i, 1), decision=False) for i in range(12)])
 
     await run_with_retries(app, main, max_attempts=2)
     assert set(effects.values()) == {2}
@@ -393,7 +393,7 @@ async def test_one_retry_repeats_all_collected_failures(app, effects, collect):
 
 async def test_collected_failures_leave_a_compensated_one_alone(app, effects):
     async def main(ctx: Context) -> None:
-        steps = [partial(ctx.step, name, effects.of(name, 1)) for name in "ab"]
+        steps = [partial(ctx.step, name, effects.of(name, 1), decision=False) for name in "ab"]
         first, charged = next(iter(await in_order(steps)), None), False
         with contextlib.suppress(ConnectionError):
             await ctx.step("charge", effects.of("charge", 1))
@@ -451,14 +451,14 @@ async def test_lasting_error_keeps_a_compensated_failure(app, effects, outage, t
         assert await reason_of(app.result()) == "PANIC"
         await app.client.retry("main")
     assert await app.result() == "released" and effects["charge"] == effects["release"] == 1
-    assert "does not repeat its failed step 'charge'" in caplog.text
+    assert "kept failure of 'charge'" in caplog.text
 
 
 @pytest.mark.parametrize("error", [None, Retry(), Snooze("1ms"), RuntimeError("not ready")])
 async def test_handler_that_logs_a_failure_and_gives_up_is_retried(app, effects, error):
     async def main(ctx: Context) -> None:
         try:
-            await ctx.step("poll", effects.of("poll", 1))
+            await ctx.step("poll", effects.of("poll", 1), decision=False)
         except ConnectionError as own:
             await ctx.step("log", effects.of("log"))
             raise error or own  # noqa: B904 (handlers do leave out "from")
@@ -485,7 +485,7 @@ async def test_polling_handler_with_its_own_counter_asks_again(app, effects, cou
         turn = ctx.saved("turn", 0)
         while ctx.attempt < 12:
             with contextlib.suppress(ConnectionError):
-                await ctx.step("poll", effects.of("poll", 3))
+                await ctx.step("poll", effects.of("poll", 3), decision=False)
                 return turn
             if counter == "checkpoint":
                 turn += 1
@@ -533,7 +533,7 @@ class Unsavable(Exception):
 async def test_step_runs_again_if_a_copy_of_its_error_is_not_enough(app, effects, fails):
     async def main(ctx: Context) -> str:
         try:
-            await ctx.step("charge", effects.of("charge", fails, Unsavable))
+            await ctx.step("charge", effects.of("charge", fails, Unsavable), decision=False)
         except Unsavable as error:
             if error.response.status == 402:
                 await ctx.step("release", effects.of("release"))

@@ -28,41 +28,37 @@ def during(error, context):
     return error
 
 
+@pytest.mark.parametrize(("keep_failures", "repeated"), [(None, "b"), (False, "ab")])
 @pytest.mark.parametrize(
-    ("ending", "policy", "repeated", "warning"),
+    ("ending", "policy"),
     [
-        (lambda e: caused(RuntimeError(), e["b"]), None, "b", ""),
-        (lambda e: RuntimeError("because of code 12."), None, "b", "keep_failures=True"),
-        (lambda e: RuntimeError("code 123"), None, "", ""),
-        (lambda e: Retry("code 1, code 12"), None, "ab", "keep_failures=True"),
-        (lambda e: Retry("shared"), None, "", "does not repeat its failed step 'c', 'd'"),
-        (lambda e: Retry("shared, shared"), None, "cd", "keep_failures=True"),
-        (lambda e: e["d"], ConnectionError, "", "does not repeat its failed step 'c', 'd'"),
-        (lambda e: e["decision"], ConnectionError, "", ""),
-        (lambda e: during(KeyError(), e["a"]), Exception, "", ""),
-        (lambda e: during(Retry(), e["a"]), None, "a", "step 'a' again"),
-        (lambda e: Snooze(0), None, "abcd", "step 'a', 'b', 'c', 'd' again"),
-        (lambda e: KeyError(), LookupError, "abcd", "decision=True"),
-        (lambda e: KeyError(1), lambda error: error.args[0] == 1, "abcd", "decision=True"),
-        (lambda e: KeyError(), lambda error: True, "", ""),
-        (lambda e: KeyError(), (KeyError, Exception), "", ""),
-        (lambda e: Fail(reason="INVALID_STEP"), None, "", ""),
+        (lambda e: e["a"], ConnectionError),
+        (lambda e: e["c"], ConnectionError),
+        (lambda e: caused(RuntimeError(), e["a"]), None),
+        (lambda e: during(Retry(), e["a"]), None),
+        (lambda e: Retry("code 1, code 12"), None),
+        (lambda e: Snooze(0), None),
+        (lambda e: KeyError(), LookupError),
+        (lambda e: KeyError(), lambda error: True),
+        (lambda e: Fail(reason="OWN"), None),
     ],
 )
-async def test_ending_selects_the_steps(ending, policy, repeated, warning, effects, caplog):
-    errors = {"a": ConnectionError("code 1"), "b": ConnectionError("code 12")}
-    errors |= {"c": SHARED, "d": SHARED, "decision": ConnectionError("declined")}
+async def test_options_and_not_the_ending_select_the_steps(
+    ending, policy, keep_failures, repeated, effects
+):
+    errors = {"a": ConnectionError("code 1"), "b": ConnectionError("code 12"), "c": SHARED}
+    decisions = {"a": None, "b": False, "c": True}
 
     def main(ctx: Context) -> None:
         for name in errors:
             with contextlib.suppress(ConnectionError):
                 effect = effects.of(name, 1, partial(errors.get, name))
-                ctx.step(name, effect, decision=name == "decision")
+                ctx.step(name, effect, decision=decisions[name])
         ctx.step("log", int)
         if ctx.attempt == 1:
             raise ending(errors)
 
-    (worker := Worker()).task("main", retry_on=policy)(main)
+    (worker := Worker(keep_failures=keep_failures)).task("main", retry_on=policy)(main)
     async with testing.FakeClient(worker) as fake:
         await fake.enqueue("main", id="main")
         await fake.drain()
@@ -70,8 +66,86 @@ async def test_ending_selects_the_steps(ending, policy, repeated, warning, effec
             await fake.retry("main")
         await fake.wait("main")
     assert "".join(name for name in errors if effects[name] > 1) == repeated
-    warnings = [each.message for each in caplog.records if each.levelname == "WARNING"]
-    assert [warning in each for each in warnings] == [True] * bool(warning)
+
+
+async def collects(ctx, flaky):
+    failed = 0
+    for call in flaky, partial(ctx.step, "next", int):
+        try:
+            await call()
+        except ConnectionError:
+            failed += 1
+    if failed:
+        raise RuntimeError(f"{failed} of 2 have failed")
+
+
+async def collects_inside_a_step(ctx, flaky):
+    await ctx.step("batch", lambda: collects(ctx, flaky))
+
+
+async def alerts(ctx, flaky):
+    try:
+        await flaky()
+    except ConnectionError:
+        await ctx.step("alert", int)
+        raise
+
+
+async def branches(ctx, flaky):
+    async def other():
+        await ctx.step("left/1", lambda: asyncio.sleep(0.01))
+        await asyncio.wait([failing])
+        await ctx.step("left/2", int)
+
+    failing = asyncio.ensure_future(flaky())
+    await other()
+    await failing
+
+
+async def snoozes(ctx, flaky):
+    try:
+        await flaky()
+    except ConnectionError:
+        await ctx.checkpoint("status", "waiting")
+        if ctx.attempt >= 3:
+            raise Fail("the test ends here", reason="OWN") from None
+        raise Snooze(0.001) from None
+
+
+NEEDING_A_REPEAT = [collects, collects_inside_a_step, alerts, branches, snoozes]
+
+
+def fake_around(handler, effects, options):
+    async def main(ctx: Context) -> None:
+        await handler(ctx, lambda: ctx.step("flaky", effects.of("flaky", 1), **options))
+
+    (worker := Worker()).task("main", retry_on=Exception)(main)
+    return testing.FakeClient(worker)
+
+
+@pytest.mark.parametrize("handler", NEEDING_A_REPEAT)
+async def test_kept_failure_is_logged_with_the_cure_that_frees_it(handler, effects, caplog):
+    options = {}
+    async with fake_around(handler, effects, options) as fake:
+        await error_of(fake.run("main", id="main", max_attempts=1))
+        warnings = [each for each in caplog.messages if "kept failure of 'flaky'" in each]
+        count = 2 if handler is snoozes else 1  # its first snooze, and its failure
+        assert ["attempts or decision=False" in each for each in warnings] == [True] * count
+        await fake.retry("main")
+        await error_of(fake.wait("main"))
+        assert effects["flaky"] == 1
+        options["decision"] = False
+        await fake.retry("main")
+        await fake.wait("main")
+    assert effects["flaky"] == 2
+
+
+@pytest.mark.parametrize("options", [{"attempts": 2, "backoff": 0}, {"decision": False}])
+@pytest.mark.parametrize("handler", NEEDING_A_REPEAT)
+async def test_step_with_a_cure_succeeds_without_a_warning(handler, options, effects, caplog):
+    async with fake_around(handler, effects, options) as fake:
+        await fake.run("main", max_attempts=2)
+    assert effects["flaky"] == 2 and "kept failure" not in caplog.text
 
 
 async def test_old_decline_ends_the_task_once_its_release_has_succeeded(runs, effects):
@@ -96,7 +170,7 @@ async def test_operator_sees_and_repeats_caught_failures(app, effects, options, 
         for name in "ab":
             with contextlib.suppress(OSError):
                 effect = effects.of(name, 2, partial(OSError, f"{name} is down"))
-                await ctx.step(name, effect, attempts=2, backoff=0, decision=True)
+                await ctx.step(name, effect, attempts=2, backoff=0)
         await ctx.step("mail", effects.of("mail", 1))
         with contextlib.suppress(KeyError):
             await ctx.step("last", effects.of("last", 1, KeyError))
@@ -183,19 +257,21 @@ async def test_read_of_a_missing_field_is_a_proof_also_if_it_is_caught(app, effe
         assert (await app.run(main), effects["charge"]) == (402, 2)
 
 
-def test_poller_that_logs_each_round_gets_past_its_failure(effects, caplog, monkeypatch):
+@pytest.mark.parametrize(("decision", "polls"), [(None, 1), (False, 4)])
+def test_poller_with_one_name_and_a_cursor(effects, caplog, monkeypatch, decision, polls):
     async def main(ctx: Context) -> None:
         turn = ctx.saved("turn", 0)
         with contextlib.suppress(ConnectionError):
-            return await ctx.step("poll", effects.of("poll", 3))
-        await ctx.step(f"log/{turn}", int)
+            return await ctx.step("poll", effects.of("poll", 3), decision=decision)
         await ctx.checkpoint("turn", turn + 1)
-        await ctx.sleep_durably(f"pause/{turn}", "1m")
+        if turn < 4:
+            await ctx.sleep_durably(f"pause/{turn}", "1m")
 
     monkeypatch.setattr("reparto._steps.host._warned", set())
     (world := Recorder()).play(main)
-    assert (effects["poll"], world.values["turn"]) == (4, b"3")
-    assert ["'poll' runs again" in each for each in caplog.messages] == [True]
+    assert (effects["poll"], world.values["turn"]) == (polls, b"3" if polls == 4 else b"5")
+    advised = ["'poll'" in each and "add the round" in each for each in caplog.messages]
+    assert advised == [True] * (decision is None)
 
 
 def refuse(*args):

@@ -136,7 +136,6 @@ async def test_a_childs_result_that_does_not_fit_waits_for_the_rollback(shop, wa
 @pytest.mark.parametrize("afterwards", [[], ["released"]])
 async def test_a_step_around_such_a_child_keeps_no_failure_and_uses_no_try(shop, afterwards):
     serve_provision(shop)
-    shop.runs.worker._keep_failures = True
     kinds = []
 
     async def middle(ctx, new):
@@ -555,7 +554,7 @@ async def test_a_class_that_the_except_itself_makes_gets_the_original(shop, monk
     async def main(ctx: Context) -> None:
         bank.declined(new=True)  # a new process
         try:
-            await ctx.step("card", decline)
+            await ctx.step("card", decline, decision=False)
         except bank.declined(new=False):
             await shop.do(ctx, "invoiced")
         await ctx.sleep_durably("pause", "20ms")
@@ -673,7 +672,7 @@ async def test_a_retry_that_mends_an_earlier_step_is_no_deploy(shop):
         errors = []
         for name in ("first", "second"):
             try:
-                await ctx.step(name, functools.partial(fails_once, name))
+                await ctx.step(name, functools.partial(fails_once, name), decision=False)
             except Declined as error:
                 errors.append(error)
         if errors:
@@ -681,7 +680,7 @@ async def test_a_retry_that_mends_an_earlier_step_is_no_deploy(shop):
             raise errors[0]
 
     await shop.runs.run(main, **AS_JOB)
-    assert shop.effects == ["first", "second", "reported 2", "first", "reported 1", "second"]
+    assert shop.effects == ["first", "second", "reported 2", "first", "second"]
 
 
 async def test_a_manual_retry_without_a_policy_does_not_repeat_such_a_step(shop, monkeypatch):
@@ -700,7 +699,6 @@ async def test_a_manual_retry_without_a_policy_does_not_repeat_such_a_step(shop,
 
 async def test_a_task_without_a_policy_is_not_advised_to_repeat_such_an_error(shop, monkeypatch):
     bank = Bank(shop, monkeypatch)
-    shop.runs.worker._keep_failures = True
     await shop.check_ends(shop.order(moved_cause(shop, bank, raises)), "PANIC", retry_on=None)
     assert AFTER_DEPLOY in shop.caplog.text and "--repeat" not in shop.caplog.text
 

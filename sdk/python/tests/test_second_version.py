@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from datetime import datetime
 from reparto import Context, Worker, current_context
 
-worker = Worker(keep_failures=True)
+worker = Worker()
 
 def do(effect, value=None):
     with open("effects", "a") as effects:

@@ -35,7 +35,7 @@ const kinds = {
       if (error) throw error === "busy" ? new ExamBusy(message) : new ExamDeclined(message);
       return key ? pass.context.stepKey() : "";
     }
-    const options = attempts || decision ? { attempts, backoff, ...(decision && { decision }) } : undefined;
+    const options = attempts || decision !== undefined ? { attempts, backoff, decision } : undefined;
     const value = await pass.context.step(name, action, options);
     if (key) pass.keys.push(value);
   },

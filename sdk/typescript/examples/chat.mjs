@@ -3,7 +3,7 @@
 import { createClient, WaitTimeout, Worker } from "@reparto/sdk/node";
 
 const balancer = process.argv[2] ?? "http://localhost:9090";
-const worker = new Worker({ balancer, keepFailures: true });
+const worker = new Worker({ balancer });
 
 worker.task("chat", async (task, { receive, step, emit, beginAgain }) => {
   for (let turn = 0; turn < 100; turn++) {

@@ -11,7 +11,7 @@ const declinedClass = () => class Declined extends Error {};
 describe.each(KINDS)("with the %s", (kind) => {
   /** Returns the effects of an order that version 1 begins, and version 2 finishes. */
   async function effectsOf(app: App): Promise<string[]> {
-    const deploys = await Deploys.begin(kind, { keepFailures: true, ...app });
+    const deploys = await Deploys.begin(kind, app);
     expect(await deploys.finish()).toBe("succeeded");
     return deploys.effects;
   }

@@ -33,13 +33,17 @@ const declines = ({ step }: TaskContext, { does }: Version, name = "card") =>
   });
 
 /** Returns a step whose function throws only in its first call. */
-function failsOnce(error: Error): Part {
+function failsOnce(error: Error, decision?: boolean): Part {
   let failures = 1;
   return ({ step }, { does }) =>
-    step("send", () => {
-      does("send")();
-      if (failures-- > 0) throw error;
-    });
+    step(
+      "send",
+      () => {
+        does("send")();
+        if (failures-- > 0) throw error;
+      },
+      { decision },
+    );
 }
 
 /** Ways in which a handler decides to go on after an error of that class. */
@@ -129,7 +133,7 @@ describe.each(KINDS)("with the %s", (kind) => {
       );
 
       test("calls its step again after it has paged only in its first attempt", async () => {
-        const send = failsOnce(new Away());
+        const send = failsOnce(new Away(), false);
         const mailer: Part = (context, version) =>
           send(context, version).catch(async (error: unknown) => {
             if (isCaught(error, Away) && version.task.attempt === 1) {
@@ -189,7 +193,7 @@ describe.each(KINDS)("with the %s", (kind) => {
     await expectEnd(deploys, deploys.outcome(), "DECLINED", ["pay", "card", "invoice", "refund"]);
   });
 
-  test("a changed comparison of the text calls the step beside its fallback", async () => {
+  test("a changed comparison of the text keeps the failure", async () => {
     const send = failsOnce(new Error("no funds"));
     const part: Part = (context, version) =>
       send(context, version).catch(async (error: Error) => {
@@ -198,6 +202,16 @@ describe.each(KINDS)("with the %s", (kind) => {
         await waits(context);
       });
     const deploys = await Deploys.begin(kind, { order: part });
-    await expectEnd(deploys, finishWithARetry(deploys, kind), "succeeded", ["send", "invoice", "send"]);
+    const outcome = deploys.finish();
+    if (kind === "balancer") {
+      await expect
+        .poll(() => deploys.tasks.get("a"))
+        .toMatchObject({ state: "scheduled", failedAttempts: 1 });
+      await deploys.tasks.runNow("a");
+    }
+    await expect.poll(() => deploys.errors.length).toBeGreaterThan(1);
+    expect(deploys.effects).toEqual(["send", "invoice"]);
+    if (kind === "balancer") await deploys.tasks.cancel("a");
+    expect(await outcome).not.toBe("succeeded");
   });
 });

@@ -125,7 +125,7 @@ describe.each([6, 7])("with the AI SDK %i", (version) => {
     const { model, requests } = await provider("chat", answers);
     const pay = ai.tool({ inputSchema: z.object({}), execute: () => "paid" });
     const agent = new ai.ToolLoopAgent({ model, tools: { pay } });
-    const task = (_: string, chat: never) => worker(b.grpc, { chat }, { keepFailures: true });
+    const task = (_: string, chat: never) => worker(b.grpc, { chat });
     new Function("worker", "runAgent", "agent", codeOf("reference/chat.md")[0]!)({ task }, runAgent, agent);
     const chat = new Chat({
       id: "c",

@@ -100,10 +100,8 @@ test.each<Case>([
     { error: () => Object.create(OldStyle.prototype) },
   ],
 ])("a step runs again if its handler needs %s, unless it is a decision", async (_, releases, options) => {
-  expect(await saga(releases, options)).toBe("charge release charge");
-  expect(await saga(releases, { ...options, decision: true })).toBe(
-    "failed: STEP_OUTCOME_CHANGED charge release",
-  );
+  expect(await saga(releases, { ...options, decision: false })).toBe("charge release charge");
+  expect(await saga(releases, options)).toBe("failed: STEP_OUTCOME_CHANGED charge release");
 });
 
 test("a missing field repeats nothing while the handler keeps its way", async () => {

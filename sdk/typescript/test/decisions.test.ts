@@ -17,10 +17,10 @@ const declined = () => Object.assign(new Declined("no funds"), { headers: { fina
 const isFinal = (error: unknown) => !!(error as { headers?: { final: boolean } }).headers?.final;
 
 /** Charges and ships, or releases and waits. */
-function saga(fx: Effects, failures: number, isHandled: (error: unknown) => boolean) {
+function saga(fx: Effects, failures: number, isHandled: (error: unknown) => boolean, decision?: boolean) {
   return async ({ step, sleep }: RunContext) => {
     try {
-      await step("charge", fx.of("charge", declined, failures));
+      await step("charge", fx.of("charge", declined, failures), { decision });
     } catch (error) {
       await step("log", fx.of("log"));
       if (!isHandled(error)) return step("alarm", fx.of("alarm"));
@@ -55,7 +55,7 @@ describe("a caught failure", () => {
 
   test("that the handler does not recognize occurs again, without using an attempt", async () => {
     const fx = new Effects();
-    const run = simulate(saga(fx, Infinity, isFinal), { maxAttempts: 1 });
+    const run = simulate(saga(fx, Infinity, isFinal, false), { maxAttempts: 1 });
     expect(await run.run()).toBe("cancelled");
     expect(fx.done).toEqual(["charge", "log", "release", "charge"]);
     expect(run.warnings.at(-1)).toMatch(/"charge" runs again.*use headers inside the step/);
@@ -63,7 +63,7 @@ describe("a caught failure", () => {
 
   test("that the handler does not recognize, and that does not occur again, fails the task once", async () => {
     const fx = new Effects();
-    const run = simulate(saga(fx, 1, isFinal));
+    const run = simulate(saga(fx, 1, isFinal, false));
     expect(await run.run()).toBe("failed: STEP_OUTCOME_CHANGED");
     expect(fx.done).toEqual(["charge", "log", "release", "charge"]);
     expect(await run.run()).toBe("shipped");
@@ -118,7 +118,7 @@ describe("a caught failure", () => {
 
   test.each([
     ["a crash", 5, true, isDeclined, "", "charge release"],
-    ["a wait", 50, false, isFinal, "failed: STEP_OUTCOME_CHANGED", "charge release charge"],
+    ["a wait", 50, false, isFinal, "failed: STEP_OUTCOME_CHANGED", "charge release"],
   ])(
     "at which the handler looks many calls later leads to no other branch after %s",
     async (_, calls, crashes, releases, end, done) => {
@@ -161,14 +161,14 @@ describe("a caught failure", () => {
     expect(fx.done).toEqual(["charge", "release", "release"]);
   });
 
-  test("stays when three later steps fail, and end one attempt each", async () => {
+  test("stays when three later steps fail that are no decisions", async () => {
     const fx = new Effects();
     const run = simulate(async ({ step }) => {
       await step("charge", fx.of("charge", down)).catch(() => step("release", fx.of("release")));
-      const flaky = (name: string) => () => step(name, fx.of(name, down));
+      const flaky = (name: string) => () => step(name, fx.of(name, down), { decision: false });
       await flaky("mail")().finally(flaky("close")).finally(flaky("unlock"));
     });
-    expect([await run.run(), run.passes]).toEqual(["", 4]);
+    expect([await run.run(), run.passes]).toEqual(["", 2]);
     expect(fx.done.filter((name) => name === "charge")).toHaveLength(1);
   });
 
@@ -213,7 +213,7 @@ describe("a step runs again", () => {
     const fx = new Effects();
     const handler = async ({ step }: RunContext) => {
       try {
-        await step("charge", fx.of("charge", declined));
+        await step("charge", fx.of("charge", declined), { decision: false });
       } catch (error) {
         await step("log", fx.of("log"));
         throw wrap(error);
@@ -236,7 +236,9 @@ describe("a step runs again", () => {
       async ({ step }) => {
         const errors: unknown[] = [];
         for (let i = 0; i < 20 * every; i++)
-          await step(`s${i}`, fx.of(`${i}`, down, i % every ? 0 : 1)).catch((error) => errors.push(error));
+          await step(`s${i}`, fx.of(`${i}`, down, i % every ? 0 : 1), { decision: false }).catch((error) =>
+            errors.push(error),
+          );
         if (errors.length > 0) throw errors.at(index);
       },
       { maxAttempts: 2 },
@@ -282,12 +284,13 @@ describe("a step runs again", () => {
     ["counts its pauses", ({ checkpoint }, n) => checkpoint("n", n + 1).then(() => pause(300))],
   ];
 
-  test.each(pauses)("in a handler that polls, and %s", async (_, wait) => {
+  test.each(pauses)("in a handler that polls, and %s", async (kind, wait) => {
+    const options = kind.includes("sleep") ? { decision: false } : {};
     const fx = new Effects();
     const handler = async (context: RunContext, { attempt }: { attempt: number }) => {
       for (let n = (await context.saved<number>("n")) ?? 0; !context.signal.aborted; n++) {
         try {
-          return await context.step("poll", fx.of("poll", down, 9));
+          return await context.step("poll", fx.of("poll", down, 9), options);
         } catch {
           await wait(context, n, attempt);
         }

@@ -38,6 +38,12 @@ test.each(["a balancer", "the fake"])("%s gives each case its outcome", async (k
   await using w = new Worker({ balancer: url ?? "127.0.0.1:2", logger })
     .task("size", () => {})
     .task("make", (task) => "x".repeat(Number(task.text())))
+    .task("fallback", async (task, { step }) => {
+      const first = step("first", () => (task.attempt > 1 ? true : Promise.reject(new Error("down"))));
+      if (await first.catch(() => false)) throw new Error("the first step has run beside its fallback");
+      await step("second", () => {});
+      if (task.attempt === 1) throw new Snooze(1);
+    })
     .task("retry", (task) =>
       task.attempt > 1 ? "" : Promise.reject(new Retry("", { after: Number(task.text()) })),
     )

@@ -120,6 +120,7 @@ test("retries do not add up in the journal", async () => {
       await step(
         "flaky",
         fx.of("flaky", () => new Retry("down", { after: 1 }), 200),
+        { decision: false },
       ).finally(() => step("c", () => {}));
     },
     { maxAttempts: Infinity },

@@ -28,7 +28,7 @@ async function startAll(stored: string[], items: string[]): Promise<string> {
     keySeed: new Uint8Array(),
   };
   const { signal } = new AbortController();
-  const run = new Run({ assigned, signal, save, logger, errors: new ErrorClasses() });
+  const run = new Run({ assigned, signal, save, logger, errors: new ErrorClasses(), keepFailures: true });
   const children = await callsOf(run).startAll("list", "f", items);
   return children.map(({ name }) => payloads.get(name)).join("");
 }

@@ -102,8 +102,6 @@ export interface Verdict {
   fault?: string;
   /** The number of times that an effect rested on a decision which an earlier attempt had acted on. */
   judged: number;
-  /** The number of decisions that were allowed to change, because their failure had ended an attempt. */
-  excused: number;
 }
 
 /** Runs the handler of a seed. `mode` says where it is interrupted, besides its own waits. */
@@ -112,7 +110,7 @@ export function judge(seed: number, mode: (typeof MODES)[number]): Promise<Verdi
 }
 
 class Trial {
-  readonly #verdict: Verdict = { judged: 0, excused: 0 };
+  readonly #verdict: Verdict = { judged: 0 };
   readonly #random: (below: number) => number;
   readonly #simulation: SimulatedRun;
   readonly #acted = new Map<string, { choice: string; pass: number }>();
@@ -124,9 +122,6 @@ class Trial {
   readonly #running = new Map<string, AbortSignal>();
   /** The receive that has got each signal, by its number. */
   readonly #received = new Map<number, string>();
-  /** The decisions of this attempt that rest on an error. */
-  #caught: { id: string; error: unknown }[] = [];
-  #thrown: unknown;
 
   constructor(
     seed: number,
@@ -135,16 +130,12 @@ class Trial {
     const program = generate(seed);
     this.#random = randomOf(~seed);
     const handler = (task: Task, context: TaskContext) => {
-      this.#caught = [];
       // Each fourth program first has a life that ends after one of its parts.
       const life =
         seed % 4 === 0 && task.size === 0
           ? this.#perform(program.parts[2]!, {}, context).then(() => context.beginAgain("second"))
           : this.#perform(program, {}, context);
-      return life.then(JSON.stringify, (error: unknown) => {
-        if (!context.signal.aborted) this.#thrown = error;
-        throw error;
-      });
+      return life.then(JSON.stringify);
     };
     this.#simulation = new SimulatedRun(handler, {
       errors: [Declined],
@@ -155,7 +146,6 @@ class Trial {
       outage: () => 500 * this.#random(2),
       onBeginAgain: ({ undelivered }) => this.#endLife(undelivered),
       kills: (point, what) => this.#kills(point, what),
-      onFailure: () => this.#excuse(),
       onChild: (name, payload) => {
         const { seen, fails } = JSON.parse(payload) as { seen: Decisions; fails: boolean };
         this.#rely(seen);
@@ -209,16 +199,6 @@ class Trial {
     this.#killed.add(`${point} ${what}`);
     this.#finished.clear();
     return true;
-  }
-
-  /** A failure that has ended an attempt is tried again, so what followed from it may change. */
-  #excuse(): void {
-    const membersOf = (error: unknown): unknown[] =>
-      error instanceof AggregateError ? error.errors.flatMap(membersOf) : [error];
-    const escaped = membersOf(this.#thrown);
-    for (const { id, error } of this.#caught)
-      if (membersOf(error).some((each) => escaped.includes(each)) && this.#acted.delete(id))
-        this.#verdict.excused++;
   }
 
   #rely(decisions: Decisions): void {
@@ -362,7 +342,6 @@ class Trial {
     const join = (all: Decisions[]) => Object.assign({}, ...all) as Decisions;
     const caught = (error: unknown) => {
       if (context.suspended || error instanceof Suspended) throw error;
-      this.#caught.push({ id, error });
       return nameOf(error);
     };
     switch (node.kind) {

@@ -21,16 +21,17 @@ const NAMES: ((person: number, bank: number) => string)[] = [
   (person, bank) => `${"abcde"[person]}${"xyz"[bank]}`,
 ];
 
-/** These name the failures of people who are not paid. */
-const NAMING: ((errors: Error[]) => unknown)[] = [
+/** How a handler ends if some people are not paid. */
+const ENDINGS: ((errors: Error[]) => unknown)[] = [
   (errors) => errors[0],
   (errors) => errors.at(-1),
   (errors) => new AggregateError(errors),
   (errors) => new Retry("unpaid", { cause: errors[0] }),
   (errors) => new Error(`unpaid: ${errors.map(({ message }) => message).join("; ")}`),
+  () => new Retry("unpaid"),
+  () => new Fail("UNPAID"),
+  () => new Snooze(1),
 ];
-/** These name none, so a handler needs `decision`. */
-const OWN = [() => new Retry("unpaid"), () => new Fail("UNPAID"), () => new Snooze(1)];
 
 /** Runs the handler of a seed, and retries it until it succeeds. Returns what has gone wrong, if anything. */
 export async function judgePayout(seed: number): Promise<string | undefined> {
@@ -38,8 +39,7 @@ export async function judgePayout(seed: number): Promise<string | undefined> {
   const pick = <T>(items: readonly T[]) => items[random(items.length)]!;
   const people = [0, 1, 2, 3, 4].slice(0, 2 + random(4));
   const nameOf = pick(NAMES);
-  const decides = seed % 4 === 0;
-  const ending = pick(decides ? OWN : NAMING);
+  const ending = pick(ENDINGS);
   const shape = pick(["stops", "collects", "parallel", "nested"] as const);
   const [naps, deployAt, bugUntil] = [random(2), 2 + random(4), pick([0, 0, 8])];
   const outages = people.map(() => Array.from({ length: BANKS }, () => pick([0, 1, 1, 1, 2])));
@@ -55,7 +55,7 @@ export async function judgePayout(seed: number): Promise<string | undefined> {
         payments[person]!++;
       };
       try {
-        return void (await step(name, transfer, decides && !isLast ? { decision: true } : {}));
+        return void (await step(name, transfer, isLast ? { decision: false } : {}));
       } catch (error) {
         if (!(error instanceof BankError) || error.response.status !== 503) throw error;
         if (isLast) return error;

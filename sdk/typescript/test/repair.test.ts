@@ -30,8 +30,7 @@ describe.each([true, false])("with keepFailures: %s", (keepFailures) => {
       });
       await c.run("main", "");
       expect(banks.calls).toEqual(keepFailures ? ["first", "second"] : ["first", "second", "first"]);
-      expect(warnings.join().includes("keepFailures: true")).toBe(!keepFailures);
-      expect(warnings.join().includes("--repeat")).toBe(keepFailures && ending.message.includes("first"));
+      expect(warnings.join().includes("--repeat")).toBe(keepFailures);
     },
   );
 });
@@ -39,7 +38,7 @@ describe.each([true, false])("with keepFailures: %s", (keepFailures) => {
 describe.each(["balancer", "fake"])("with the %s", (kind) => {
   async function start(main: RunHandler, child: RunHandler = () => {}) {
     const b = kind === "balancer" ? await balancer() : undefined;
-    const w = new Worker({ balancer: b?.grpc ?? "127.0.0.1:2", logger, drainTimeout: 1, keepFailures: true });
+    const w = new Worker({ balancer: b?.grpc ?? "127.0.0.1:2", logger, drainTimeout: 1 });
     w.task("main", main)
       .task("child", child)
       .task("undo", () => {});

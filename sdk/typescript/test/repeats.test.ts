@@ -1,38 +1,113 @@
 // What a retry repeats, beyond the exam's rows, and what an operator sees and chooses.
 
-import type { TaskHandler } from "@reparto/sdk/node";
+import { Fail, Retry, Snooze, type TaskContext, type TaskHandler, type TryOptions } from "@reparto/sdk/node";
 import { FakeClient } from "@reparto/sdk/testing";
 import { describe, expect, test } from "vitest";
-import { Retry } from "../src/worker/fail.js";
 import { balancer, client, logger, worker } from "./setup.js";
 import { Effects, simulate } from "./simulated-run.js";
 
 const SHARED = new Error("down");
 
-test.each<[string, unknown[], unknown, string]>([
-  ["the longer text", ["no funds", "no funds left"], new Error("b: no funds left"), "b"],
-  ["whole numbers", ["status 50", "row 7"], new Error("status 503 in row 7"), "b"],
-  ["no part of a message", ["bank: down", "x"], new Error("bank"), ""],
-  ["equal texts if it has each", ["down", "down"], new Error("down, down"), "a b"],
-  ["no equal texts if it has fewer", ["down", "down"], new Retry("down"), ""],
-  ["one object if it has it twice", [SHARED, SHARED], new AggregateError([SHARED, SHARED]), "a b"],
-  ["no step of one object that it has once", [SHARED, SHARED], SHARED, ""],
-  ["its cause, and then no text", [SHARED, "late"], new Error("late", { cause: SHARED }), "a"],
-])("an error names %s", async (_, [a, b], ending, repeated) => {
-  const fx = new Effects();
-  const run = simulate(
-    async ({ step }, { attempt }) => {
-      for (const [name, error] of Object.entries({ a, b }))
-        await step(
-          name,
-          fx.of(name, () => error),
-        ).catch(() => {});
+describe.each([
+  { keepFailures: undefined, repeated: "b" },
+  { keepFailures: false, repeated: "a b" },
+])("with keepFailures $keepFailures", ({ keepFailures, repeated }) => {
+  test.each([
+    SHARED,
+    new Error("late", { cause: SHARED }),
+    new AggregateError([SHARED, SHARED, SHARED]),
+    new Error("down, down, down"),
+    new Error("a bug"),
+    new Retry("later"),
+    new Snooze(1),
+  ])("the options select the steps, and not %s", async (ending) => {
+    const fx = new Effects();
+    const main: TaskHandler = async ({ attempt }, { step }) => {
+      for (const [name, decision] of Object.entries({ a: undefined, b: false, c: true })) {
+        const effect = fx.of(name, () => SHARED);
+        await step(name, effect, { decision }).catch(() => {});
+      }
       await step("report", () => {});
       if (attempt === 1) throw ending;
-    },
-    { retryOn: Error },
+    };
+    await new FakeClient({ logger, keepFailures }).task("main", main, { retryOn: Error }).run("main", "");
+    expect(fx.done.slice(3).join(" ")).toBe(repeated);
+  });
+});
+
+type Around = (flaky: () => Promise<unknown>, context: TaskContext, attempt: number) => Promise<unknown>;
+
+const collects: Around = async (flaky, { step }) => {
+  const hasFailed = await flaky().then(
+    () => false,
+    () => true,
   );
-  expect([await run.run(), fx.done.slice(2).join(" ")]).toEqual(["", repeated]);
+  await step("next", () => {});
+  if (hasFailed) throw new Error("1 of 2 has failed");
+};
+
+describe.each<[string, Around]>([
+  ["collects errors", collects],
+  [
+    "collects errors inside a step",
+    (flaky, context) => context.step("batch", () => collects(flaky, context, 0)),
+  ],
+  [
+    "alerts before it throws",
+    (flaky, { step }) =>
+      flaky().catch(async (error) => {
+        await step("alert", () => {});
+        throw error;
+      }),
+  ],
+  [
+    "has a parallel branch",
+    async (flaky, { step }) => {
+      const failing = flaky();
+      await Promise.allSettled([failing, step("left/1", () => {})]);
+      await step("left/2", () => {});
+      await failing;
+    },
+  ],
+  [
+    "polls and snoozes",
+    (flaky, { checkpoint }, attempt) =>
+      flaky().catch(async () => {
+        await checkpoint("status", "waiting");
+        throw attempt < 3 ? new Snooze(1) : new Fail("TEST_ENDS");
+      }),
+  ],
+])("a handler that %s", (kind, around) => {
+  function serve(options: TryOptions) {
+    const [fx, warnings] = [new Effects(), [] as string[]];
+    const effect = fx.of("flaky", () => new Error("down"));
+    const main: TaskHandler = async ({ attempt }, context) =>
+      void (await around(() => context.step("flaky", effect, options), context, attempt));
+    const warn = (message: string) => void (message.includes("kept failure") && warnings.push(message));
+    const fake = new FakeClient({ logger: { ...logger, warn } }).task("main", main, { retryOn: Error });
+    return { fake, fx, warnings };
+  }
+
+  test("logs its kept failure with the cure that frees it", async () => {
+    const options: TryOptions = {};
+    const { fake, fx, warnings } = serve(options);
+    await expect(fake.run("main", "", { id: "t", maxAttempts: 1 })).rejects.toThrow();
+    await fake.retry("t");
+    await expect(fake.wait("t")).rejects.toThrow();
+    const cure = expect.stringMatching(/"flaky".* attempts or \{ decision: false \}/);
+    expect(warnings).toEqual(Array(kind === "polls and snoozes" ? 3 : 2).fill(cure)); // one of two snoozes warns
+    expect(fx.done).toEqual(["flaky"]);
+    options.decision = false;
+    await fake.retry("t");
+    await fake.wait("t");
+    expect(fx.done).toEqual(["flaky", "flaky"]);
+  });
+
+  test.each([{ attempts: 2, backoff: 0 }, { decision: false }])("succeeds with %j", async (options) => {
+    const { fake, fx, warnings } = serve(options);
+    await fake.run("main", "", { maxAttempts: 2 });
+    expect([fx.done, warnings]).toEqual([["flaky", "flaky"], []]);
+  });
 });
 
 test("a failure stays handled if a deploy throws before the next call", async () => {
@@ -60,7 +135,6 @@ test("an operator repeats a step inside another that has failed, and no timeout"
         step(
           "inner",
           fx.of("inner", () => SHARED),
-          { decision: true },
         ).finally(() => step("log", () => {}));
       const hasFailed = await step("outer", outer).catch(() => true);
       await step("report", () => {});
@@ -87,9 +161,7 @@ describe.each(["the fake", "a balancer"])("with %s", (kind) => {
       const fx = new Effects();
       const charge = fx.of("charge", () => new RangeError("no funds"), 2);
       const c = await serve(async (_, { step }) => {
-        await step("charge", charge, { attempts: 2, backoff: 0, decision: true }).finally(() =>
-          step("log", () => {}),
-        );
+        await step("charge", charge, { attempts: 2, backoff: 0 }).finally(() => step("log", () => {}));
         await step("mail", () => Promise.reject(SHARED)).catch(() => {});
       });
       const id = await c.enqueue("main", "");

@@ -11,17 +11,16 @@ test.each(MODES)(
   "random handlers behave as if never interrupted: %s",
   async (mode) => {
     const faults: string[] = [];
-    let [judged, excused] = [0, 0];
+    let judged = 0;
     for (let seed = first; seed <= last; seed++) {
       const verdict = await judge(seed, mode);
       if (verdict.fault) faults.push(`seed ${seed}: ${verdict.fault}`);
       judged += verdict.judged;
-      excused += verdict.excused;
     }
-    const summary = `${faults.length} of ${last - first + 1} wrong; ${judged} decisions judged, ${excused} excused`;
+    const summary = `${faults.length} of ${last - first + 1} wrong; ${judged} decisions judged`;
     if (process.env.REPARTO_TEST_SEEDS) console.log(`${mode}: ${summary}`);
     expect(faults.slice(0, 20), summary).toEqual([]);
-    expect(judged).toBeGreaterThan(5 * excused);
+    expect(judged).toBeGreaterThan(last - first);
   },
   120_000 + 1000 * (last - first),
 );

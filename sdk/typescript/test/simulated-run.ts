@@ -34,7 +34,6 @@ export interface Scenario extends HandlerOptions, Pick<WorkerOptions, "errors"> 
   refuses?(request: SaveRequest): string | undefined;
   /** Is called when a child is stored. By default it succeeds after 50 ms. */
   onChild?(name: string, payload: string): { ms: number; fails?: boolean };
-  onFailure?(outcome: Outcome): void;
   /** Signal N, from 0, has the name "m", and arrives after N times so many milliseconds. Default: none does. */
   signalMs?: number;
   /** For how long no worker looks after a wait has ended. Default: 0. */
@@ -142,7 +141,6 @@ export class SimulatedRun {
         ? "stuck"
         : void (await pause(Math.max(ms, 0) + (this.scenario.outage?.() ?? 0)));
     }
-    this.scenario.onFailure?.(outcome);
     if (failure.reason !== "CANCELLED") this.#failures++;
     if (!failure.retry || this.#failures >= (this.scenario.maxAttempts ?? 3))
       return `failed: ${failure.reason}`;

@@ -150,7 +150,7 @@ describe("the timeout of a step", () => {
 describe("the timeout of a wait", () => {
   const slowChild = { onChild: () => ({ ms: 10_000 }) };
 
-  test("stays a decision when the child has ended since, and a Retry forgets all failures", async () => {
+  test("stays a decision when the child has ended since, and also after a Retry", async () => {
     const fx = new Effects();
     const handler = async ({ call, step, sleep }: RunContext) => {
       const answer = await call("ask", "child", "", { timeout: "1s" }).catch(unlessTimeout);

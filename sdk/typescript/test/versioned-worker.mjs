@@ -7,7 +7,6 @@ const { balancer, processes, version, cutoff } = JSON.parse(process.argv[2]);
 const worker = new Worker({
   balancer,
   slots: 1,
-  keepFailures: true,
   processes: processes ? { module: import.meta.url } : undefined,
 });
 const isNew = version === 2;

@@ -67,7 +67,7 @@ describe("the worker's log", () => {
     const named = Object.keys(Reason).filter((reason) => source.includes(`"${reason}"`));
     const cancellations = ["CANCELLED", "CLIENT_GONE", "DEADLINE", "NO_CONNECTION", "SUPERSEDED"];
     const endNoTask = ["JOURNAL_FULL", "OPTIONS", "SESSION_REPLACED", "STALE_ASSIGNMENT", "TOKEN_EXPIRED"];
-    const others = ["FEATURE_MISSING", "HANDLER_ERROR", "NOT_DURABLE", ...endNoTask];
+    const others = ["HANDLER_ERROR", "NOT_DURABLE", ...endNoTask];
     expect(named.sort()).toEqual([...REMEDIES.keys(), ...cancellations, ...others].sort());
   });
 

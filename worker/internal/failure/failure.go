@@ -34,10 +34,8 @@ type Error struct {
 	Type *string
 	// Snooze gives the task back for the time in After.
 	Snooze bool
-	// ByPolicy means that a RetryPolicy has added this wrapper, and not the handler. PolicyNames, if not nil, reports
-	// whether that policy names the error.
-	ByPolicy    bool
-	PolicyNames func() bool
+	// ByPolicy means that a RetryPolicy has added this wrapper, and not the handler.
+	ByPolicy bool
 	// RetryByDefault applies if no wrapper, inside or outside of this one, has chosen a consequence.
 	RetryByDefault Choice
 	// Unreadable means that the handler can't read what its run has saved. A rollback helps, so every policy
@@ -107,21 +105,6 @@ func (e *Error) applyDefault() {
 
 // NeedsRollback reports whether the code that has saved the run's state would not have failed.
 func (e *Error) NeedsRollback() bool { return e.Unreadable || e.Rollback != "" }
-
-// Chosen reports whether the handler itself has given err a reason, or has decided about a retry. A policy that
-// names the error counts as that.
-func Chosen(err error) bool {
-	for {
-		e, ok := errors.AsType[*Error](err)
-		if !ok {
-			return false
-		}
-		if e.isOfHandler() || e.PolicyNames != nil && e.PolicyNames() {
-			return true
-		}
-		err = e.Err
-	}
-}
 
 // ChosenAround reports whether the handler has wrapped inner with a reason or a decision about a retry, to get err.
 func ChosenAround(err, inner error) bool {

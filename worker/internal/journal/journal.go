@@ -124,7 +124,7 @@ type Age byte
 const (
 	Fresh Age = iota
 	Old
-	// Behind is Old, where the retry is an operator's, and repeats a call that was made before this failure.
+	// Behind means Old. Only workers up to 0.11.0 write it.
 	Behind
 )
 

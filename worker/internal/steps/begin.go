@@ -71,7 +71,7 @@ const shortestPause = 5 * time.Millisecond
 // triesAgainLater reports whether a loop repeats a failed step after a pause. Those failures are stored only when
 // the loop ends: to replay its pauses could use up each later attempt.
 func (r *Run) triesAgainLater(c *call) bool {
-	if c.kind != step || c.first != nil || len(r.failures.all) == 0 || c.decides() {
+	if c.kind != step || c.first != nil || len(r.failures.all) == 0 {
 		return false
 	}
 	last := r.failures.all[len(r.failures.all)-1]

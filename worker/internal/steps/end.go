@@ -127,7 +127,7 @@ func (r *Run) end(exit Exit) (end Ending) {
 	case err == nil:
 		return Ending{Failed: r.takeFailed()}
 	default:
-		end.Again = r.prepareRetry(err, r.tellAlikeApart(escaped))
+		end.Again = r.prepareRetry(err, escaped)
 	}
 	if !r.host.Dry {
 		end.Journal, end.Replaces = r.journal.Last(end.GivesBack())

@@ -9,7 +9,6 @@ import (
 	pb "reparto/gen/reparto/v1"
 	"reparto/worker/internal/failure"
 	"reparto/worker/internal/journal"
-	"reparto/worker/internal/standin"
 )
 
 // received is a failure that the handler, or the function of a step, has got in this pass.
@@ -19,16 +18,18 @@ type received struct {
 	// name is that of the call or the child.
 	name string
 	err  error
-	// key and text are those of err. They are empty if err is that of a sibling, whose failure has cancelled the call.
-	key  any
-	text string
-	at   int // Run.clock
+	// key is that of err. It is nil if err is that of a sibling, whose failure has cancelled the call.
+	key any
+	at  int // Run.clock
 	// entry is nil if the journal has none.
 	entry *journal.Failure
 	// replay is nil if it has happened in this pass.
 	replay *replay
-	// age is that of a replayed entry. A step that has only passed on the failures inside it has theirs.
+	// age is that of a replayed entry.
 	age journal.Age
+	// hasOverdue and suspects are the results of Run.forget and of suspects for the failures inside a step.
+	hasOverdue bool
+	suspects   []*received
 	// echo means that a cancellation without a deadline has ended the call.
 	echo bool
 	// handled means that the handler has begun something of another name since.
@@ -61,7 +62,7 @@ func (r *Run) add(f *received, outer *call) {
 	r.clock++
 	f.at = r.clock
 	if !f.echo || !fs.isCause(f.err) {
-		f.key, f.text = keyOf(f.err), standin.Text(f.err)
+		f.key = keyOf(f.err)
 	}
 	if !f.echo {
 		delete(fs.causes, f.key)
@@ -112,10 +113,8 @@ func (r *Run) fail(ctx context.Context, c *call, o outcome, savedError []byte) {
 	if len(c.failures) > 0 {
 		inner := namedBy(o.err, c.failures)
 		f.passedOn = r.uncaught(inner)
-		if slices.ContainsFunc(inner.named, r.repeatable) { // otherwise the next pass would only get the same error
-			f.age = leastAge(inner.named)
-		}
-		r.forget(o.err, inner)
+		f.suspects = suspects(inner)
+		f.hasOverdue = r.forget(c.failures)
 	}
 	if c.try != nil && c.try.next != nil {
 		r.keepTry(c, savedError)

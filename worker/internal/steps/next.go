@@ -96,13 +96,11 @@ type turn struct {
 
 // remedy returns what must happen if a function takes another turn after a failure, or nil if the pass may go on.
 func (r *Run) remedy(f *received, t turn) func(*received) {
-	// A poller that uses one name in all rounds, and does not begin with the first, must get past its failure.
-	polls := f.entry.Outlived || t.sleeps && !f.entry.Acted && !r.checkpoints.resumedAfter(f)
 	switch {
 	case f.replay.early:
 		return r.awaitTimeout
-	case polls && !f.call.decides() && !f.entry.WaitTimeout:
-		return r.beginRound
+	case r.onlySleeps(f, t) && !r.keeps(f):
+		return r.drop
 	}
 	return r.remedyForCopy(f, t)
 }
@@ -113,13 +111,14 @@ func (r *Run) awaitTimeout(f *received) {
 	r.journal.Revised(f.call.failureID)
 }
 
-func (r *Run) beginRound(f *received) {
-	if f.entry.Acted {
-		r.host.Warn(Warning{Name: f.name, Message: "the call after a failed step has changed with a checkpoint, so the " +
-			"step runs again: add the round to its name, or set StepOptions.Decision"})
-	}
-	r.drop(f)
+// onlySleeps reports whether a turn is that of a poller that uses one name in all rounds, and does not begin with the
+// first: only sleeps have followed its failure, and the next one has a new name.
+func (r *Run) onlySleeps(f *received, t turn) bool {
+	return t.sleeps && !f.entry.Acted && !r.checkpoints.resumedAfter(f)
 }
+
+const earlierRound = "a step gets its failure from an earlier pass, and the handler then goes on differently: " +
+	"if a loop continues at a checkpoint, add the round to the step's name"
 
 // applyRemedy stops the pass if a turn needs a remedy, and reports that.
 func (r *Run) applyRemedy(f *received, t turn) bool {
@@ -149,7 +148,11 @@ func (r *Run) checkNewCall(ctx context.Context, c *call) {
 		return
 	}
 	for _, f := range r.missed(r.failures.all) {
-		r.applyRemedy(f, t)
+		hasRemedy := r.applyRemedy(f, t)
+		mayPoll := f.entry.Outlived || r.onlySleeps(f, t)
+		if mayPoll && !hasRemedy && !f.entry.WaitTimeout {
+			r.host.Warn(Warning{Name: f.name, Message: earlierRound, Unproven: true})
+		}
 		if r.stopped || r.journal.Parallel() {
 			continue
 		}

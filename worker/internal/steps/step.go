@@ -14,7 +14,7 @@ func (r *Run) Step(ctx context.Context, name string, o Options, f Function) ([]b
 	if err := o.validate(name); err != nil {
 		return nil, err
 	}
-	o.Decision = o.Decision || r.host.KeepsFailures
+	o.Decision = o.Decision || !o.RepeatFailure && !r.host.RepeatsFailures
 	for t := (&try{options: &o, number: 1}); ; {
 		value, err := r.tryStep(ctx, name, t, f)
 		if t.next == nil {
@@ -95,9 +95,6 @@ func (r *Run) callFunction(ctx context.Context, c *call, f Function) (value []by
 		return value, verdict
 	}
 	if isLate {
-		r.mu.Lock()
-		r.forget(err, namedBy(err, c.failures)) // the timeout does not name them
-		r.mu.Unlock()
 		verdict = late
 	}
 	r.planNext(ctx, c, verdict)

@@ -30,6 +30,7 @@ type Options struct {
 	Timeout             time.Duration
 	RetryOn             []error
 	RetryIf             func(error) bool
+	RepeatFailure       bool
 	Decision            bool
 }
 
@@ -44,6 +45,8 @@ func (o *Options) validate(name string) error {
 		fault = fmt.Sprintf("MaxBackoff (%v) is below Backoff (%v): raise it, or leave it out", o.MaxBackoff, o.Backoff)
 	case slices.Contains(o.RetryOn, nil):
 		fault = "RetryOn has a nil error: remove it"
+	case o.RepeatFailure && o.Decision:
+		fault = "RepeatFailure and Decision contradict each other: remove one"
 	default:
 		return nil
 	}

@@ -87,7 +87,8 @@ func (h *handler) call(ctx context.Context, c script.Action) error {
 }
 
 func (h *handler) step(ctx context.Context, c script.Action) error {
-	o := worker.StepOptions{Attempts: c.Attempts, Backoff: duration(c.BackoffMs), Decision: c.Decision}
+	o := worker.StepOptions{Attempts: c.Attempts, Backoff: duration(c.BackoffMs)}
+	o.RepeatFailure = c.Decision != nil && !*c.Decision
 	key, err := worker.StepWith(ctx, c.Name, o, func(ctx context.Context) (string, error) {
 		h.driver.emit(script.Event{Ev: "step", Task: h.task, Text: c.Name})
 		switch {

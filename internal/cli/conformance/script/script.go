@@ -105,7 +105,7 @@ type Action struct {
 	Collect  bool     `json:"collect,omitempty"`
 	Status   int      `json:"status,omitempty"`
 	Error    string   `json:"error,omitempty"`
-	Decision bool     `json:"decision,omitempty"`
+	Decision *bool    `json:"decision,omitempty"`
 	Key      bool     `json:"key,omitempty"`
 }
 

@@ -6,7 +6,7 @@ from functools import partial
 
 from reparto import Client, Context, Fail, Worker
 
-worker = Worker(keep_failures=True)
+worker = Worker()
 
 
 @dataclass

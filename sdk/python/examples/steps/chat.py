@@ -10,7 +10,7 @@ from functools import partial
 
 from reparto import After, Client, Context, WaitTimeout, Worker
 
-worker = Worker(keep_failures=True)
+worker = Worker()
 
 
 async def reply(ctx: Context, text: str) -> None:

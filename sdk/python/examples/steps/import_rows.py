@@ -4,7 +4,7 @@ import asyncio
 
 from reparto import Client, Context, Worker
 
-worker = Worker(keep_failures=True)
+worker = Worker()
 outages = {200}
 
 

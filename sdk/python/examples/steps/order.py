@@ -9,7 +9,7 @@ from dataclasses import dataclass
 
 from reparto import ChildFailed, Client, Context, Worker
 
-worker = Worker(keep_failures=True)
+worker = Worker()
 
 
 @dataclass

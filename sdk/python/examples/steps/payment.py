@@ -9,7 +9,7 @@ import contextlib
 
 from reparto import Client, Context, TaskFailed, Worker
 
-worker = Worker(keep_failures=True)
+worker = Worker()
 requests: list[str] = []
 
 

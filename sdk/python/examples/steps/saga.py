@@ -8,7 +8,7 @@ import asyncio
 
 from reparto import Client, Context, Worker
 
-worker = Worker(keep_failures=True)
+worker = Worker()
 answers = iter(["declined", "accepted"])
 
 

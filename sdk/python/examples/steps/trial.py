@@ -7,7 +7,7 @@ import asyncio
 
 from reparto import Client, Context, WaitTimeout, Worker
 
-worker = Worker(keep_failures=True)
+worker = Worker()
 
 
 async def mail(user: str, text: str) -> None:

@@ -63,8 +63,6 @@ class Call:
     fresh: bool = False
     #: A sibling's failure has cancelled it, and its step was allowed to finish.
     shielded: bool = False
-    #: So many failures had reached its scope when it was made.
-    failures_before: int = 0
     #: What it has raised, and the entry of that. A call that was refused has no entry.
     error: BaseException | None = None
     entry: Entry | None = None

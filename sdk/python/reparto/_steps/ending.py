@@ -1,6 +1,5 @@
 """Decides what the end of a handler, or of a step's function, does to the journal."""
 
-import logging
 from collections.abc import Callable, Collection
 from typing import NoReturn
 
@@ -13,19 +12,13 @@ from . import mismatches, revision
 from .blocking import result_of
 from .call import Call
 from .checkpoints import Checkpoints
-from .forgetting import Ruling
+from .forgetting import Ruling, is_kept
 from .records import Event, Kind
 from .saves import refusal
 from .scope import Pass, Scope
 
-log = logging.getLogger("reparto")
-
 _AT_ONCE = 0.001  # seconds until an attempt that does not count is repeated
 _MOST_NAMES = 20  # in a warning
-_QUOTED = (
-    "a retry of %s runs the failed step %s again, although it has handled the error, since its own "
-    "error quotes that one: if a fallback has done the step's work, use Worker(keep_failures=True)"
-)
 
 
 class Ending:
@@ -41,6 +34,9 @@ class Ending:
         self._activity, self._top = shared.activity, top
         self._checkpoints, self._saved = checkpoints, saved
         self._abandoned: list[Call] = []  # in the functions and the handler that have raised errors
+        # By failed step, the kept failures that may have made its function raise the error.
+        self._kept_inside: dict[Call, list[Call]] = {}
+        self._newly_kept: set[Call] = set()  # those that no earlier attempt has kept
         #: What the attempt's result must store, after `finish`; None for nothing.
         self.last_record: pb.TaskResult | None = None
 
@@ -146,15 +142,8 @@ class Ending:
         """Check a call that is not the one that has followed a failure in an earlier pass."""
         assert failure.entry
         only_paused = failure.entry.paused and not failure.entry.acted and call.kind is Kind.SLEEP
-        if (only_paused or failure.entry.moved) and not failure.decision:
+        if only_paused and not is_kept(failure, self._host.policy.keeps_failures):
             # A poller with one name for all rounds would never get past its first failure.
-            if not only_paused:
-                self._host.warn(
-                    "poller",
-                    f"the failed step {quote(failure.name)} runs again, since the handler has "
-                    "moved a checkpoint and continues otherwise: give it a name for each round, "
-                    "or decision=True",
-                )
             entries = self._journal.entries(scope.key)
             self._journal.drop(e for e in entries if e.failed and e.key == failure.key)
             self._run_again()
@@ -164,6 +153,13 @@ class Ending:
             self._activity.abort(mismatch)
         else:  # a deploy has changed what follows the error
             self._journal.update(failure.entry, next_call=call.key)
+            if (only_paused or failure.entry.moved) and not failure.entry.retried:
+                self._host.warn(
+                    "earlier round",
+                    f"the step {quote(failure.name)} gets its failure from an earlier pass, and "
+                    "the handler then goes on differently: if a loop continues at a checkpoint, "
+                    "add the round to the step's name",
+                )
 
     async def _begin_again(self, save: pb.Save) -> None:
         await self._checkpoints.end_replay()  # progress outlasts the names
@@ -183,8 +179,7 @@ class Ending:
         if error is None or self._activity.verdict:
             return
         if any(call.entry and call.entry.old for call in scope.failures.all):
-            if (ruling := self._judge(scope, error, step)).is_stale:
-                self._warn(ruling.quoted, _QUOTED)
+            if (ruling := self._judge(scope, error)).is_overdue:
                 self._journal.forget(scope.key, ruling.repeated, scope.failures.settled)
                 self._run_again()
 
@@ -226,39 +221,36 @@ class Ending:
 
     def _forget(self, scope: Scope, error: BaseException, step: Call | None) -> None:
         """Forget the failures that a retry repeats after this error, and mark those that stay."""
-        if not (entries := self._journal.entries(scope.key)):
+        entries = self._journal.entries(scope.key)
+        if not (entries or self._kept_inside):
             return
-        ruling = self._judge(scope, error, step)
+        ruling = self._judge(scope, error)
+        self._newly_kept.update(call for call in ruling.kept if call.entry and not call.entry.old)
         self._journal.forget(scope.key, ruling.repeated, scope.failures.settled)
-        if ruling.restarts:  # such an entry may stand for a timeout that has cancelled nothing
+        if not (self._host.policy.keeps_failures or self._abandoned):
+            # Such an entry may stand for a timeout that has cancelled nothing.
             self._journal.drop(entry for entry in entries if entry.event is Event.MADE)
-        behind = {call.entry for call in ruling.behind}
         for entry in entries:
             if entry.failed:
-                self._journal.update(entry, old=True, behind=entry.behind or entry in behind)
-        self._warn(
-            ruling.unnamed,
-            "%s will run the failed step %s again, although it has handled the error, since "
-            "its own error names none: give a step decision=True to keep its failure, or use "
-            "Worker(keep_failures=True)",
-        )
-        self._warn(ruling.quoted, _QUOTED)
-        if self._abandoned:  # the advice below would repeat them
-            return
-        if ruling.kept and not step and self._host.policy.keeps_failures:
-            self._warn_of_kept(ruling.kept[0])
-        self._warn(
-            [call for call in ruling.unclear if not call.decision],
-            "%s does not repeat its failed step %s, since its own error does not single that out: "
-            "if that is safe, raise that error from the step's, or name the step in a retry",
-        )
+                self._journal.update(entry, old=True)
+        inside = [call for each in ruling.suspects for call in self._kept_inside.get(each, ())]
+        kept = [*ruling.kept, *inside]
+        if step:
+            self._kept_inside[step] = kept
+        elif kept and not self._abandoned:  # the advice would repeat those
+            self._warn_of_kept(kept, error)
 
-    def _warn_of_kept(self, failure: Call) -> None:
+    def _warn_of_kept(self, kept: list[Call], error: BaseException) -> None:
+        """Snoozes have no limit, so only the first of a task or a process warns."""
+        names = [quote(call.name) for call in kept[:_MOST_NAMES]]
+        more = f" and {len(kept) - _MOST_NAMES} more" if len(kept) > _MOST_NAMES else ""
         self._host.warn(
             "kept",
-            f"the handler has ended with the kept failure of {quote(failure.name)}, "
-            "which each retry gets again: give the step more attempts; if nothing else has done "
-            'its work, use "reparto retry ID --repeat NAME"',
+            f"the handler has ended after the kept failure of {', '.join(names)}{more}, which each "
+            "retry gets again: if a retry should call that step, give it attempts or "
+            "decision=False; if nothing else has done its work, "
+            'use "reparto retry ID --repeat NAME"',
+            again=not (is_a(error, Snooze) and self._newly_kept.isdisjoint(kept)),
         )
 
     def _warn_of_abandoned(self, failure: Call) -> None:
@@ -269,12 +261,10 @@ class Ending:
             f"{_rollback.AFTER_DEPLOY}",
         )
 
-    def _judge(self, scope: Scope, error: BaseException, step: Call | None) -> Ruling:
-        policies = [self._host.policy]
-        if step and step.attempt and step.attempt.policy:
-            policies.append(step.attempt.policy)
+    def _judge(self, scope: Scope, error: BaseException) -> Ruling:
+        keeps = self._host.policy.keeps_failures
         with self._journal.lock:
-            return Ruling(scope.failures, error, policies, self._saved, self._abandoned)
+            return Ruling(scope.failures, error, self._saved, self._abandoned, keeps_failures=keeps)
 
     def _need_original(self, call: Call) -> None:
         """The last resort: let a step run in each pass, so that it raises its real error."""
@@ -297,8 +287,3 @@ class Ending:
 
     def _run_again(self) -> None:
         self._activity.abort(Snooze(_AT_ONCE))
-
-    def _warn(self, calls: list[Call], message: str) -> None:
-        if names := [quote(call.name) for call in calls if call.kind is Kind.STEP]:
-            more = f" and {len(names) - _MOST_NAMES} more" if len(names) > _MOST_NAMES else ""
-            log.warning(message, self._host.label, ", ".join(names[:_MOST_NAMES]) + more)

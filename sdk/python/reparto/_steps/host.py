@@ -61,9 +61,9 @@ class Host:
         """Report a mistake in the handler: it fails a fake's check, and is a warning elsewhere."""
         (self.observer.note_flaw if self.observer else self.warn)(kind, message)
 
-    def warn(self, kind: str, message: str) -> None:
-        """Warn once for each function and kind."""
+    def warn(self, kind: str, message: str, *, again: bool = False) -> None:
+        """Warn once for each function and kind, or `again`."""
         is_rehearsal = self.observer and self.observer.is_rehearsal
-        if (self.function, kind) not in _warned and not is_rehearsal:
+        if (again or (self.function, kind) not in _warned) and not is_rehearsal:
             _warned.add((self.function, kind))
             log.warning("in a task of %s, %s", self.function, message)

@@ -78,8 +78,6 @@ class Entry:
     reversed: bool = False
     #: The failure has stayed when an attempt failed.
     old: bool = False
-    #: That attempt asked for no retry, and its error named a call that was made before this ended.
-    behind: bool = False
     #: It came after a failure that is forgotten, so its call may come later now, or never.
     follows_change: bool = False
     #: The key of the sleep that was over before this wait for children. That is no failure.
@@ -106,7 +104,7 @@ class Entry:
         return decided or self.raced and self.event is not Event.FORGOTTEN
 
 
-_LETTERS = {  # release 0.5.0 also writes "h"
+_LETTERS = {  # release 0.5.0 also writes "h", and those up to 0.11.0 write "b"
     "s": "scope",
     "v": "event",
     "r": "raced",
@@ -119,7 +117,6 @@ _LETTERS = {  # release 0.5.0 also writes "h"
     "q": "paused",
     "m": "moved",
     "f": "reported",
-    "b": "behind",
     "u": "rerun",
     "x": "reversed",
     "o": "old",

@@ -42,7 +42,9 @@ class StepOptions(TypedDict, total=False):
     decision: bool | None
     """Once the handler has gone on after the step's failure, only an operator repeats the step.
 
-    `Worker(keep_failures=True)` sets it for all steps.
+    With False, each retry of the task repeats it, also after a `Snooze`, and also if the failure
+    was recorded earlier. Pass that if nothing else does the step's work, as in a loop that
+    collects errors. Default: the worker's `keep_failures`, which is True.
     """
 
 
@@ -57,7 +59,8 @@ class Retries:
             self._policy = _policy(options)
             policy = self._policy if self._attempts > 1 else None
             self.first = Try(name, _timeout(options.get("timeout")), policy)
-            self.decision = is_on("decision", options.get("decision"))
+            decision = options.get("decision")
+            self.decision = None if decision is None else is_on("decision", decision)
         except (TypeError, ValueError) as error:
             raise _unfit.sdk_fail(
                 f"in the step {quote(name)}: {error}", reason="INVALID_STEP"

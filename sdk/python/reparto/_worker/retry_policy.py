@@ -23,8 +23,8 @@ RetryOn = Union[type[BaseException], Iterable[type[BaseException]], Callable[[An
 class RetryPolicy:
     """Raises TypeError or ValueError for invalid arguments."""
 
-    #: Every step is a decision. The worker sets it for each of its handlers.
-    keeps_failures = False
+    #: The default of a step's `decision`. The worker sets it for each of its handlers.
+    keeps_failures = True
 
     def __init__(self, retry_on: RetryOn | None = None, backoff: Backoff | None = None) -> None:
         self.has_retry_on = retry_on is not None
@@ -45,13 +45,6 @@ class RetryPolicy:
             return self.has_retry_on
         is_final = is_a(error, Fail) and not is_a(error, StepTimeout)
         return is_a(error, Retry, Snooze) or not is_final and self.matches(error)
-
-    def names(self, error: BaseException) -> bool:
-        """Like `matches`, but a policy that takes every error, even a bare one, names none."""
-        with contextlib.suppress(Exception):  # a function may expect the fields of its own errors
-            if self._matches(Exception()):
-                return False
-        return self.matches(error)
 
     def wait(self, attempt: int) -> float:
         """Return the seconds to wait after an attempt; 0 leaves that to the task's backoff."""

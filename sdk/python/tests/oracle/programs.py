@@ -10,6 +10,7 @@ import random
 import sys
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
+from functools import partial
 
 from reparto import ChildFailed, StepTimeout, WaitTimeout
 
@@ -171,17 +172,18 @@ class _Interpreter:
         return self.ctx.step(node.name, lambda: self._drive(self._batch(node, seen)))
 
     def _batch(self, node, seen):
-        """Its error names no failure, so a retry repeats all but the decision."""
+        """A retry repeats its items, but not the decision before them."""
         choice, *items = node.parts
         try:
-            yield self.ctx.step(choice.name, lambda: self._effect(choice, seen), decision=True)
+            yield self.ctx.step(choice.name, lambda: self._effect(choice, seen))
             seen = seen | {choice.name: "taken"}
         except Down:
             seen = seen | {choice.name: "refused"}
         failed = 0
         for item in items:
+            effect = partial(self._effect, item, seen)
             try:
-                yield self.step(item, seen)
+                yield self.ctx.step(item.name, effect, decision=False)
             except Down:
                 failed += 1
         if failed:

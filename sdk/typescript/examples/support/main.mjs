@@ -40,10 +40,7 @@ const balancer = await startBalancer({
   args: [`--http-origin=${origin}`, `--auth=${writeAuthFile(directory)}`],
 });
 
-const worker = new Worker({ balancer: balancer.grpc, token: workerToken, keepFailures: true }).task(
-  "chat",
-  chat,
-);
+const worker = new Worker({ balancer: balancer.grpc, token: workerToken }).task("chat", chat);
 console.log(`open ${origin}/?port=${new URL(balancer.http).port}&user=alice`);
 await worker.run({ signals: true });
 await balancer.stop();

@@ -53,6 +53,7 @@ export function scriptedRun(
     save,
     errors,
     logger: defaultLogger,
+    keepFailures: true,
     lingerAloneMs: LINGER_ALONE_MS,
   });
 }

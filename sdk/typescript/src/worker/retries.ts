@@ -32,22 +32,16 @@ const checkBackoff = onlyNames<Backoff>(
   { max: "did you mean maximum?" },
 );
 
-/** The `retryOn` of a function or a step. Neither method throws. */
+/** The `retryOn` of a function or a step. Its method never throws. */
 export interface RetryPolicy {
   /** Reports whether an error other than a `Fail` asks for another try. */
   retries(thrown: unknown): boolean;
-  /** Reports whether it singles the error out. A matcher that takes every error names none. */
-  names(thrown: unknown): boolean;
 }
 
 /** Throws if the option is invalid. */
 export function policyOf(retryOn: NonNullable<HandlerOptions["retryOn"]>): RetryPolicy {
   const matchers = [retryOn].flat().map(matcherOf);
-  return {
-    retries: (thrown) => matchesAny(matchers, thrown),
-    names: (thrown) =>
-      matchers.some((each) => matchesAny([each], thrown) && !matchesAny([each], new Error())),
-  };
+  return { retries: (thrown) => matchesAny(matchers, thrown) };
 }
 
 function matchesAny(matchers: readonly ((error: unknown) => boolean)[], thrown: unknown): boolean {

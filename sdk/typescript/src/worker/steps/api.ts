@@ -73,8 +73,9 @@ export interface TryOptions {
   /** The errors that get another try, beside `Retry` and `StepTimeout`. Default: all but a `Fail` and a `Snooze`. */
   retryOn?: ErrorMatcher | readonly ErrorMatcher[];
   /**
-   * Once the handler has gone on after the step's failure, only an operator repeats the step, however the handler
-   * ends. Set it where a `catch` falls back or undoes something. Default: false.
+   * Once the handler has gone on after the step's failure, only an operator repeats the step. With `false`, each retry
+   * of the task repeats it, also after a `Snooze`, and also if the failure was recorded earlier. Pass that if nothing
+   * else does the step's work, as in a loop that collects errors. Default: the worker's `keepFailures`.
    */
   decision?: boolean;
 }
@@ -131,7 +132,8 @@ export interface Steps {
    * a bigint and NaN. The action runs again if its worker dies before the value is stored.
    *
    * An error leaves the name free for another try. If the handler goes on after it, a replay throws a copy; declare
-   * your classes in the worker's `errors`. If the handler passes it on, the next attempt calls the action again.
+   * your classes in the worker's `errors`. A retry calls the action again only if the handler has begun nothing
+   * since, or with `decision: false`.
    */
   readonly step: {
     <T>(name: string, action: () => T): Promise<Stored<Awaited<T>>>;

@@ -1,4 +1,5 @@
 import { quote } from "../../check.js";
+import { flag } from "../../flag.js";
 import type { Check } from "../../schema.js";
 import type { Child, RunSteps, TaskContext, TimeoutOptions, TryOptions, ValueSchema } from "./api.js";
 import type { Call } from "./call.js";
@@ -31,7 +32,7 @@ export function callsOf(run: Run): Calls {
       if (hasOptions) call.policy = Policy.of(name, extra);
       return values.step(call, () => tries.perform(call, action), hasOptions ? extra.schema : extra);
     };
-    const decision = run.host.keepFailures || (hasOptions && !!extra.decision);
+    const decision = flag("decision", (hasOptions ? extra.decision : undefined) ?? run.host.keepFailures);
     return run.enter("step", name, perform, { decision });
   }
 

@@ -107,6 +107,15 @@ export class Detours {
     return [...this.#unconfirmed];
   }
 
+  /** Returns the failures that stay, although this call after them may be that of a loop's later round. */
+  earlierRounds(call: Call): Detour[] {
+    return [...this.#open].filter((detour) => {
+      const { before, instead } = detour;
+      const mayPoll = !!before.moved || (!before.acted && call.kind === "sleep");
+      return instead === call && mayPoll && hasStrayed(detour) && !isNextRound(detour);
+    });
+  }
+
   /** Returns the failures that must not stay if the code begins that call, or if it ends. */
   against(call?: Call): Detour[] {
     // Earlier passes have not got beyond an expected call that begins anew.
@@ -117,10 +126,14 @@ export class Detours {
   }
 }
 
-/** Reports whether the call belongs to a later round of a loop that polls with one name. */
-export function isNextRound({ call, before, missing, instead }: Detour): boolean {
-  if (call.decision || call.isTry || !missing.has(before.then!)) return false;
-  return before.acted ? !!before.moved && !!instead : !!before.moved || instead?.kind === "sleep";
+/** Reports whether the call belongs to a later round of a loop that polls with one name, and must run again. */
+export function isNextRound(detour: Detour): boolean {
+  const { call, before, instead } = detour;
+  return !call.decision && !before.acted && instead?.kind === "sleep" && hasStrayed(detour);
+}
+
+function hasStrayed({ call, before, missing }: Detour): boolean {
+  return !call.isTry && missing.has(before.then!);
 }
 
 function isCheckpoint(id: string): boolean {

@@ -6,7 +6,6 @@ import type { Download } from "../../gen/reparto/v1/payload_pb.js";
 import type { AssignTask, Save, Saved } from "../../gen/reparto/v1/worker_pb.js";
 import type { Logger } from "../../log.js";
 import type { TaskSpan } from "../../tracing.js";
-import type { RetryPolicy } from "../retries.js";
 import type { Call } from "./call.js";
 import type { ErrorClasses } from "./saved-error.js";
 
@@ -45,8 +44,8 @@ export interface RunHost {
   signal: AbortSignal;
   logger: Logger;
   errors: ErrorClasses;
-  /** Every step is a decision. */
-  keepFailures?: boolean;
+  /** The default of a step's `decision`, which also holds for other calls. */
+  keepFailures: boolean;
   /** Why the task can't save anything. */
   unable?: Error;
   /** The definition of the handler's function, if it has one. */
@@ -55,7 +54,6 @@ export interface RunHost {
   save(request: SaveRequest): Promise<Saved>;
   /** Returns nothing if the attempt is surely the current one, and else a promise that resolves once it is. */
   contact?(): Promise<void> | undefined;
-  policy?: RetryPolicy;
   /** The function retries some errors, and so also its misfits. */
   hasRetries?: boolean;
   download?(from: Download): Promise<Source>;

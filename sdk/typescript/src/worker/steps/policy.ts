@@ -1,6 +1,5 @@
 import { isInstance, messageOf, unwrap } from "../../causes.js";
 import { integer, quote } from "../../check.js";
-import { flag } from "../../flag.js";
 import { onlyNames } from "../../names.js";
 import { milliseconds } from "../../time.js";
 import { Fail } from "../fail.js";
@@ -43,7 +42,6 @@ export class Policy {
     this.timeoutMs = milliseconds("timeout", timeout);
     if (timeout !== undefined && this.timeoutMs === 0)
       throw new RangeError("invalid timeout 0: pass a longer time, or leave it out");
-    flag("decision", options.decision);
     this.retryOn = policyOf(retryOn);
     this.#waitAfter = pausesOf(backoff);
   }

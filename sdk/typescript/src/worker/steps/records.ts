@@ -48,8 +48,6 @@ export interface FailureNote {
   again?: number;
   /** It has outlasted a failed attempt. */
   old?: true;
-  /** It came after the call whose error has ended an attempt that asked for no retry. */
-  behind?: true;
   /** The handler has not recognized the copy of the error, so the step must run and fail again. */
   doubted?: true;
   /** The names of the calls that began after it and before the next failure, until one of them was saved. */

@@ -3,51 +3,12 @@ package workertest_test
 import (
 	"context"
 	"errors"
-	"log"
 	"strings"
 	"testing"
-	"time"
 
 	"reparto/worker"
 	"reparto/worker/workertest"
 )
-
-func TestKeepFailures_AnyEnding_RepeatsNoStepBesideItsFallback(t *testing.T) {
-	defer log.SetOutput(log.Writer())
-	down := errors.New("timeout")
-	for _, c := range []struct {
-		ending  error
-		keeps   bool
-		calls   int
-		warning string
-	}{
-		{worker.Snooze(time.Second), true, 1, ""},
-		{worker.Retry(errors.New("later"), 0), true, 1, ""},
-		{errors.New("the mailer has had a timeout"), true, 1, ""},
-		{down, true, 1, "--repeat"},
-		{worker.Snooze(time.Second), false, 2, "Options.KeepFailures"},
-		{errors.New("the mailer has had a timeout"), false, 2, "Options.KeepFailures"},
-	} {
-		var logged strings.Builder
-		log.SetOutput(&logged)
-		calls := 0
-		handler := func(ctx context.Context, _ worker.Task) ([]byte, error) {
-			_ = worker.Do(ctx, "first", func(context.Context) error {
-				calls++
-				return down
-			})
-			_ = worker.Do(ctx, "second", func(context.Context) error { return nil })
-			return nil, c.ending
-		}
-		run := workertest.Run{KeepFailures: c.keeps}
-		for range 2 {
-			_, _ = run.Call(t.Context(), handler, worker.Task{})
-		}
-		if calls != c.calls || !strings.Contains(logged.String(), c.warning) {
-			t.Errorf("%+v: got %d calls, and the log %s", c, calls, logged.String())
-		}
-	}
-}
 
 func TestRetryFrom_AFallback_RepeatsTheFirstStepUnlessFailuresAreKept(t *testing.T) {
 	for want, retry := range map[int]func(*workertest.Run, string) error{
@@ -61,7 +22,7 @@ func TestRetryFrom_AFallback_RepeatsTheFirstStepUnlessFailuresAreKept(t *testing
 			})
 			return nil, worker.Do(ctx, "second", func(context.Context) error { return errors.New("no reply") })
 		}
-		run := &workertest.Run{KeepFailures: true}
+		run := &workertest.Run{}
 		_, _ = run.Call(t.Context(), handler, worker.Task{})
 		err := retry(run, "second")
 		_, _ = run.Call(t.Context(), handler, worker.Task{})
@@ -85,7 +46,7 @@ func TestRetryFrom_TheEnd_ForgetsNoStepAndNoFailure(t *testing.T) {
 		_ = step("first", errors.New("down"))
 		return nil, step("second", errors.New("no reply"))
 	}
-	run := &workertest.Run{KeepFailures: true}
+	run := &workertest.Run{}
 	_, _ = run.Call(t.Context(), handler, worker.Task{})
 	err := run.RetryFrom(":end")
 	_, _ = run.Call(t.Context(), handler, worker.Task{})

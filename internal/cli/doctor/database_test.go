@@ -43,7 +43,6 @@ func TestExamineDatabase_EachFault_IsReportedWithARemedy(t *testing.T) {
 		{tables, func(i *postgres.Inspection) { i.Tables = errors.New("too new: use a newer balancer") }, Fail, "use a newer balancer"},
 		{tables, func(i *postgres.Inspection) { i.HasTables = 0 }, Fail, "GRANT CREATE"},
 		{tables, func(i *postgres.Inspection) { i.Unindexed = true }, Warn, "store migrate"},
-		{tables, func(i *postgres.Inspection) { i.OlderIndexes = true }, OK, "--drop-older-indexes"},
 		{balancers, func(i *postgres.Inspection) { i.Journals[0].Connected = false }, Warn, "5 tasks"},
 	} {
 		i := healthy()

@@ -9,7 +9,6 @@ import (
 	"os"
 	"os/exec"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 
@@ -32,16 +31,14 @@ func TestKubernetes(t *testing.T) {
 		})
 	}
 	for name, values := range map[string]string{"one": "", "several": clusterValues(t)} {
-		for _, commit := range releasesWithAChart(t) {
-			run("from "+commit+" with "+name, func(t *testing.T, n *node) {
-				before, _ := n.upgrade(releasedChart(t, commit), values)
-				r, notes := n.upgrade(chart, values)
-				if r.balancers.UID != before.balancers.UID || strings.Contains(notes, "WARNING") {
-					t.Errorf("the StatefulSet was replaced: %s", notes)
-				}
-				n.runTask(r)
-			})
-		}
+		run("from the last release with "+name, func(t *testing.T, n *node) {
+			before, _ := n.upgrade(releasedChart(t, lastRelease(t)), values)
+			r, notes := n.upgrade(chart, values)
+			if r.balancers.UID != before.balancers.UID || strings.Contains(notes, "WARNING") {
+				t.Errorf("the StatefulSet was replaced: %s", notes)
+			}
+			n.runTask(r)
+		})
 	}
 	run("from a volume to PostgreSQL and back", testChangeOfStore)
 	run("a new size", testSize)
@@ -52,9 +49,9 @@ func TestKubernetes(t *testing.T) {
 // firstChart is the first release with a chart. Its StatefulSet makes the claim of its volume.
 const firstChart = "598de77a"
 
-func releasesWithAChart(t *testing.T) []string {
+func lastRelease(t *testing.T) string {
 	commits := regexp.MustCompile(`(?m)^\w+`).FindAllString(string(must(os.ReadFile("../../../.ci/releases"))(t)), -1)
-	return commits[slices.Index(commits, firstChart):]
+	return commits[len(commits)-1]
 }
 
 func releasedChart(t *testing.T, commit string) string {

@@ -22,6 +22,8 @@ const (
 	// dialsPerWindow is the minimum number of attempts within a reconnect window, so that
 	// the worker keeps its tasks even if a proxy or network recovers late in the window.
 	dialsPerWindow = 5
+	// dialsPerClaimWindow is the same for the longer wait of enqueued tasks.
+	dialsPerClaimWindow = 10
 )
 
 // redialWaits is the state of one connection's backoff.
@@ -33,6 +35,9 @@ type redialWaits struct {
 	// claimBy is when that ends; zero before the first break.
 	reconnectWindow time.Duration
 	claimBy         time.Time
+	// claimWindow and claimJobsBy are the same for enqueued tasks.
+	claimWindow time.Duration
+	claimJobsBy time.Time
 }
 
 // newRedialWaits returns the waits of a worker that has not been connected yet.
@@ -46,8 +51,9 @@ func newRedialWaits() redialWaits {
 // Accepted applies the time limits in the balancer's ack.
 func (d *redialWaits) Accepted(ack *pb.Ack) {
 	d.longest = maxWait
-	if claims := milliseconds(ack.GetClaimWindowMs()); claims > 0 {
-		d.longest = min(maxWait, max(claims/2, firstWait))
+	d.claimWindow = milliseconds(ack.GetClaimWindowMs())
+	if d.claimWindow > 0 {
+		d.longest = min(maxWait, max(d.claimWindow/2, firstWait))
 	}
 	// Leave room for the jitter, or all workers would wait exactly the longest time.
 	d.backoff.MaxInterval = d.longest * 2 / 3
@@ -64,7 +70,7 @@ func milliseconds(ms int64) time.Duration {
 func (d *redialWaits) Next(end ending, runsTasks bool) time.Duration {
 	steady, drained := end.lasted >= steadyAfter, end.drained
 	if end.registered && !drained && runsTasks {
-		d.claimBy = time.Now().Add(d.reconnectWindow)
+		d.claimBy, d.claimJobsBy = time.Now().Add(d.reconnectWindow), time.Now().Add(d.claimWindow)
 	}
 	if drained || steady {
 		d.backoff.Reset()
@@ -73,6 +79,9 @@ func (d *redialWaits) Next(end ending, runsTasks bool) time.Duration {
 	if errors.Is(end.err, errTooOld) {
 		d.backoff.Reset()
 		wait = upgradeInterval
+	}
+	if runsTasks && time.Now().Before(d.claimJobsBy) {
+		wait = min(wait, d.claimWindow/dialsPerClaimWindow)
 	}
 	switch {
 	case steady && !drained:

@@ -10,6 +10,7 @@ import (
 
 // RetryByDefault returns h with the rule of a typed.Job: an error asks for another attempt, unless it comes from Fatal
 // or Fail, or a RetryPolicy excludes it. The rule also applies to the middleware that Handlers.With adds to the result.
+// After a timeout, the retry waits until h has returned; see Options.RetryWhileRunning.
 func RetryByDefault(h Handler) Handler { return retrying{h}.handle }
 
 type retrying struct{ next Handler }
@@ -31,12 +32,16 @@ func retriedByDefault(err error) error {
 	return err
 }
 
+// isJob reports whether h came from RetryByDefault. It compares code pointers, which are equal for all values of one
+// method.
+func isJob(h Handler) bool {
+	return reflect.ValueOf(h).Pointer() == reflect.ValueOf(retrying{}.handle).Pointer()
+}
+
 // inheritRetries applies RetryByDefault to a wrapper if the handler inside it came from RetryByDefault. A middleware
-// may fail without calling that handler, so its error can't show this. Instead, the function compares code pointers,
-// which are equal for all values of one method.
+// may fail without calling that handler, so its error can't show this.
 func inheritRetries(inner, wrapper Handler) Handler {
-	retries := reflect.ValueOf(inner).Pointer() == reflect.ValueOf(retrying{}.handle).Pointer()
-	if retries && wrapper != nil { // Run refuses nil
+	if isJob(inner) && wrapper != nil { // Run refuses nil
 		return RetryByDefault(wrapper)
 	}
 	return wrapper

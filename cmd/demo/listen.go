@@ -63,6 +63,7 @@ func (a *addresses) anyChosen() bool {
 func (a *addresses) listen(log *slog.Logger, notices io.Writer, free bool) (*server.Server, error) {
 	const flags = "--grpc, --http, --legacy-clients or --legacy-workers"
 	o := server.Options{Log: log, DrainTimeout: 5 * time.Second, Dispatch: dispatch.Options{Log: log}}
+	o.Dispatch.ClaimWindow = time.Second // nobody wants to watch a job wait 20 s for the worker that the demo kills
 	o.Address, o.HTTP.Address = a.grpc.orFree(free), a.http.orFree(free)
 	o.Legacy.ClientAddress, o.Legacy.WorkerAddress = a.textClients.orFree(free), a.textWorkers.orFree(free)
 	s, err := server.Listen(o)

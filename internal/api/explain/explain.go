@@ -59,7 +59,10 @@ func (s *Explainer) Explain(ctx context.Context, x *dispatch.Explanation) (*pb.E
 		resp.Explanation += fmt.Sprintf(" Tasks of %s hold %d of the slots, the oldest for %s.",
 			h.Function, h.Slots, about(h.Longest))
 	}
-	if len(x.StuckAt) > 0 {
+	if x.Overdue {
+		resp.Explanation += " The attempt's time has run out, and the task waits for its handler to return: " +
+			dispatch.OverdueCure + "."
+	} else if len(x.StuckAt) > 0 {
 		resp.Explanation += fmt.Sprintf(" The handler of an attempt that has ended has not returned, and still occupies a slot at worker %s.", strings.Join(x.StuckAt, ", "))
 	}
 	resp.Explanation += explainFailing(x.Failing)

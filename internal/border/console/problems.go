@@ -349,8 +349,8 @@ func (lc locale) workerProblems(s *situation) (all []problem) {
 			text += " (" + short(strings.Join(functions, ", "), 200) + ")"
 		}
 		all = append(all, problem{
-			Kind: "Worker", Key: "stuck " + w.GetWorkerId() + " " + w.GetNode(), Text: text + ".", Path: workerPath(w),
-			Severe: w.GetStuckSlots() >= w.GetSlots(), functions: functions,
+			Kind: "Worker", Key: "stuck " + w.GetWorkerId() + " " + w.GetNode(), Text: text + ". " + lc.T["HungCure"],
+			Path: workerPath(w), Severe: w.GetStuckSlots() >= w.GetSlots(), functions: functions,
 		})
 	}
 	return all

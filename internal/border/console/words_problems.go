@@ -43,7 +43,11 @@ var problemWords = map[string]text{
 	"OldestHasWaited":    {"The oldest has waited %s.", "La más antigua lleva %s."},
 
 	// Workers.
-	"HungHandlers":   {"%s: hung handlers hold %s of %s slots", "%s: hay tareas atascadas en %s de %s plazas"},
+	"HungHandlers": {"%s: hung handlers hold %s of %s slots", "%s: hay tareas atascadas en %s de %s plazas"},
+	"HungCure": {
+		"Their jobs may wait for them. If this lasts, restart the worker, and let handlers return when they are cancelled.",
+		"Sus trabajos pueden estar esperándolas. Si persiste, reinicie el trabajador y haga que terminen al cancelarse.",
+	},
 	"KeepsDying":     {"%s from %s keeps dying: lost %s times in the last hour, last %s ago (%s).", "%s, desde %s, se cae una y otra vez: perdido %s veces en la última hora, la última hace %s (%s)."},
 	"LossBroken":     {"its connection broke", "su conexión se cortó"},
 	"LossSilent":     {"it sent no heartbeat", "dejó de dar señal"},

@@ -44,7 +44,8 @@ func stuckFinding(stuck []*pb.Worker) Finding {
 	}
 	return Finding{
 		Check: "stuck-workers", Status: Warn, Said: oneLine("hung handlers hold slots: " + strings.Join(each, ", ")),
-		Do:     "if this lasts, restart these workers, and let their handlers return when they are cancelled",
+		Do: "if this lasts, restart these workers, since their jobs may wait for them; " +
+			"let handlers return when they are cancelled, or run them in processes",
 		Values: map[string]any{"workers": len(stuck)},
 	}
 }

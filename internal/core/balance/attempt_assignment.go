@@ -18,10 +18,10 @@ type assignment struct {
 	index         uint32           // in assignmentTable.all
 	pos           uint32           // in session.assignments or session.pendingResults
 	attempt       int32
-	cancelSent    bool // the worker was asked to stop
-	timedOut      bool // the attempt of a foreign task has run out of time
-	trial         bool // the task is a suspect and runs apart from others
-	resultPending bool // finished before the session joined; its result follows, and it takes no slot
+	cancelSent    bool    // the worker was asked to stop
+	overdue       overdue // why it was asked to stop, although it stays the current attempt
+	trial         bool    // the task is a suspect and runs apart from others
+	resultPending bool    // finished before the session joined; its result follows, and it takes no slot
 }
 
 // assignmentExtra holds fields that few assignments need. Without them an assignment
@@ -33,7 +33,7 @@ type assignmentExtra struct {
 	progress         Progress
 	cancelled        time.Time // when the worker was asked to stop
 	noRoom           bool      // see Saver.NoteNoRoom
-
+	reported         bool      // its handler is overdue, and a warning is no longer due
 }
 
 // ensureExtra returns a.extra and allocates it if necessary.
@@ -96,11 +96,18 @@ func (s *State) cancelAssignment(now time.Time, a *assignment, reason string) {
 }
 
 func (s *State) sendCancel(now time.Time, a *assignment, reason string) {
+	if !a.cancelSent || a.overdue != notOverdue {
+		s.Orphans.addAssignment(now, a, reason)
+	}
+	s.askToStop(now, a, reason)
+}
+
+// askToStop is sendCancel for an attempt that stays the current one, and so is no orphan.
+func (s *State) askToStop(now time.Time, a *assignment, reason string) {
 	if a.cancelSent {
 		return
 	}
 	a.cancelSent, a.ensureExtra().cancelled = true, now
-	s.Orphans.addAssignment(now, a, reason)
 	id, _ := a.names()
 	s.effects = append(s.effects, Effect{
 		Kind: CancelAssignment, Session: a.session, Token: a.token, Reason: reason, TaskID: id, Durable: a.durable(),

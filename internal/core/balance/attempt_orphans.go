@@ -18,6 +18,7 @@ import (
 type orphan struct {
 	task.Orphan
 	durable    bool        // its task was
+	enqueued   bool        // its task was no call; false if that is not known
 	stored     bool        // it has a mark
 	assignment *assignment // has its place, if set
 	key        *keyQueue   // its place otherwise; nil without limits
@@ -67,7 +68,7 @@ func (ot *Orphans) create(now time.Time, e *entry, p *pastAttempt, reason string
 	if ot.byWorker[p.worker][p.token] != nil {
 		return nil
 	}
-	o := &orphan{Orphan: ot.describe(now, e, p, reason), durable: e.d != nil}
+	o := &orphan{Orphan: ot.describe(now, e, p, reason), durable: e.d != nil, enqueued: e.isEnqueued()}
 	o.stored = o.durable || e.fn.limitsRunning() && ot.core.Marks.HasRoom()
 	ot.add(o)
 	if o.stored {
@@ -198,7 +199,11 @@ func (ot *Orphans) leave(now time.Time, l Leaving) {
 			if a != nil && a.key != nil && a.key.owner.fn.queue.limits != nil {
 				o.key, a.key = a.key, nil
 			}
-			ot.await(o, now.Add(ot.core.opt.ReconnectWindow))
+			window := ot.core.opt.ReconnectWindow
+			if o.enqueued {
+				window = ot.core.enqueuedWindow(l)
+			}
+			ot.await(o, now.Add(window))
 		}
 	}
 }

@@ -88,7 +88,9 @@ func (s *State) stopForeign(now time.Time, e *entry, reason string) {
 	if a := e.current; a != nil {
 		s.learnFromStop(now, e, h.stopped)
 		s.sendCancel(now, a, h.stopped)
-		a.timedOut = h.stopped == task.CancelAttemptTimeout
+		if h.stopped == task.CancelAttemptTimeout {
+			a.overdue = timedOut
+		}
 	}
 }
 
@@ -100,10 +102,11 @@ func (s *State) stopOverdue(now time.Time, e *entry, reason string) {
 	s.setTimer(e)
 }
 
-// ForwardSaves records that the owner of a foreign task takes the saves of its handler.
-func (s *State) ForwardSaves(ref Ref) {
+// ForwardSaves records that the owner of a foreign task takes the saves of its handler. So the task is durable
+// there: it was enqueued, unless it is a stored call.
+func (s *State) ForwardSaves(ref Ref, storedCall bool) {
 	if e := s.tasks.get(ref); e != nil {
-		e.ownerSaves = true
+		e.ownerSaves, e.ownerEnqueued = true, !storedCall
 	}
 }
 

@@ -186,7 +186,7 @@ func (ho *Handovers) Lose(now time.Time, ses *Session, l Loss) {
 	// The peer gave the task to a worker that was alive, or it would have returned it.
 	p := pastAttempt{
 		token: a.token, attempt: int(a.attempt), worker: l.WorkerID, principal: ses.Principal,
-		began: a.started(), lastHeard: a.started(), lossNoticed: now,
+		began: a.started(), lastHeard: a.started(), lossNoticed: now, overdue: a.overdue,
 	}
 	if l.Counted {
 		p.lastHeard = now.Add(1) // so it was heard after the task was sent
@@ -235,7 +235,7 @@ func (ho *Handovers) loseAtPeer(now time.Time, a *assignment) {
 	e, ses := a.entry, a.session
 	p := pastAttempt{
 		token: a.token, attempt: int(a.attempt), worker: ses.WorkerID, principal: ses.Principal, began: a.started(),
-		lossNoticed: now,
+		lossNoticed: now, overdue: a.overdue,
 	}
 	current := e != nil && e.current == a
 	a.answeredByPeer()

@@ -16,6 +16,7 @@ type Offer struct {
 	Free       int      // 0 if all slots are taken
 	MaxPayload int      // the largest payload that they accept, in bytes; 0: any
 	Repeatable []string // as in Registration, in ascending order
+	Exclusive  []string // likewise
 	Notes      bool     // as in Registration
 	Saves      bool     // as in Registration
 	Pages      bool     // as in Registration
@@ -40,6 +41,7 @@ type offerGroup struct {
 	key        string
 	functions  []string // in ascending order
 	repeatable []string // likewise
+	exclusive  []string // likewise
 	capacity   ring.Capacity
 	forwards   bool
 	sessions   int
@@ -49,8 +51,11 @@ type offerGroup struct {
 	offeredAs    string // likewise: its Offer.Key
 }
 
-func offerKey(functions, repeatable []string, c ring.Capacity, forwards bool) string {
+func offerKey(functions, repeatable, exclusive []string, c ring.Capacity, forwards bool) string {
 	key := strconv.FormatInt(int64(c), 10) + " " + strings.Join(functions, " ") + "  " + strings.Join(repeatable, " ")
+	if len(exclusive) > 0 {
+		key += " !" + strings.Join(exclusive, " ")
+	}
 	if forwards {
 		return "forwards " + key
 	}
@@ -60,13 +65,17 @@ func offerKey(functions, repeatable []string, c ring.Capacity, forwards bool) st
 func (o *offers) join(ses *Session) {
 	functions := slices.Sorted(slices.Values(ses.Functions))
 	repeatable := slices.Sorted(slices.Values(ses.Repeatable))
-	key := offerKey(functions, repeatable, ses.capacity(), ses.Forwards)
+	exclusive := slices.Sorted(slices.Values(ses.Exclusive))
+	key := offerKey(functions, repeatable, exclusive, ses.capacity(), ses.Forwards)
 	g := o.groups[key]
 	if g == nil {
 		if o.groups == nil {
 			o.groups = map[string]*offerGroup{}
 		}
-		g = &offerGroup{all: o, key: key, functions: functions, repeatable: repeatable, capacity: ses.capacity(), forwards: ses.Forwards}
+		g = &offerGroup{
+			all: o, key: key, functions: functions, repeatable: repeatable, exclusive: exclusive,
+			capacity: ses.capacity(), forwards: ses.Forwards,
+		}
 		o.groups[key], o.changed = g, true
 	}
 	g.sessions++
@@ -157,10 +166,11 @@ func (l *offerList) add(g *offerGroup, free int, isLeftOut func(function string)
 	if len(functions) == 0 {
 		return ""
 	}
-	key, repeatable := g.key, g.repeatable
+	key, repeatable, exclusive := g.key, g.repeatable, g.exclusive
 	if len(functions) < len(g.functions) {
 		repeatable = slices.DeleteFunc(slices.Clone(repeatable), isLeftOut)
-		key = offerKey(functions, repeatable, g.capacity, g.forwards)
+		exclusive = slices.DeleteFunc(slices.Clone(exclusive), isLeftOut)
+		key = offerKey(functions, repeatable, exclusive, g.capacity, g.forwards)
 	}
 	if i, same := l.places[key]; same { // the groups differ only in functions that are left out
 		l.all[i].Free += free
@@ -168,7 +178,7 @@ func (l *offerList) add(g *offerGroup, free int, isLeftOut func(function string)
 	}
 	l.places[key] = len(l.all)
 	l.all = append(l.all, Offer{
-		Functions: functions, Free: free, MaxPayload: g.capacity.Bytes(), Repeatable: repeatable,
+		Functions: functions, Free: free, MaxPayload: g.capacity.Bytes(), Repeatable: repeatable, Exclusive: exclusive,
 		Notes: g.capacity.Inputs(), Saves: g.capacity.Saves(), Pages: g.capacity.Pages(), Key: key,
 		Repeats: g.capacity.Repeats(), Forwards: g.forwards,
 	})

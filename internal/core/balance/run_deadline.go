@@ -75,11 +75,15 @@ func (s *State) outlastAttempt(now time.Time, e *entry) bool {
 	if !s.outlastProgress(now, e) {
 		return false
 	}
-	if a := e.current; a != nil {
+	switch a := e.current; {
+	case a == nil, e.awaitsHandler():
+		s.setTimer(e)
+	case e.runsExclusively() && !e.unsent():
+		s.learnFromStop(now, e, task.CancelDeadline)
+		s.awaitHandler(now, e, pastRenewal)
+	default:
 		s.stopAttempt(now, e, task.CancelDeadline)
 		s.continueAtOnce(now, e, a.token, renewed)
-	} else {
-		s.setTimer(e)
 	}
 	return true
 }

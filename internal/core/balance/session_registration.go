@@ -53,6 +53,9 @@ type Registration struct {
 	SharedFate bool
 	// Repeatable lists those of Functions that are gRPC methods and may run again after a loss.
 	Repeatable []string
+	// Exclusive lists those of Functions whose retries wait until the earlier handler has ended; see
+	// attempt_overdue.go.
+	Exclusive []string
 }
 
 // Claim is an assignment of an earlier session.
@@ -88,11 +91,11 @@ func (r *Registration) Check() error {
 		}
 		seen[name] = true
 	}
-	for _, name := range r.Repeatable {
-		if !seen[name] {
-			return invalid("repeatable_functions", "names %.128q, which is not in functions, or names it twice", name)
-		}
-		delete(seen, name)
+	if err := checkSubset("repeatable_functions", r.Repeatable, seen); err != nil {
+		return err
+	}
+	if err := checkSubset("exclusive_functions", r.Exclusive, seen); err != nil {
+		return err
 	}
 	if r.Node == "" && (r.Slots < 1 || r.Slots > task.MaxSlots) || r.Slots < 0 {
 		return invalid("slots", "is %d; offer 1 to %d slots", r.Slots, task.MaxSlots)
@@ -120,6 +123,18 @@ func (r *Registration) Check() error {
 		return err
 	}
 	return task.CheckMetadata("labels", r.Labels)
+}
+
+// checkSubset returns an error unless each name is one of the functions, and occurs once.
+func checkSubset(field string, names []string, functions map[string]bool) error {
+	seen := make(map[string]bool, len(names))
+	for _, name := range names {
+		if !functions[name] || seen[name] {
+			return invalid(field, "names %.128q, which is not in functions, or names it twice", name)
+		}
+		seen[name] = true
+	}
+	return nil
 }
 
 func invalid(field, problem string, args ...any) error {

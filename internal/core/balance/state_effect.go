@@ -100,6 +100,8 @@ type Origin struct {
 	// Journal is where a durable task is stored; zero: the balancer's own node journal.
 	Journal task.Journal
 	Durable bool
+	// StoredCall is task.Durable.Submitted.
+	StoredCall bool
 	// Trial is for how long a peer with Options.SharedFate must run no other suspect; 0 if the task is none.
 	Trial time.Duration
 }
@@ -108,7 +110,7 @@ type Origin struct {
 func (ses *Session) originOf(e *entry) *Origin {
 	o := Origin{Owner: e.task.Owner, Durable: e.d != nil}
 	if e.d != nil {
-		o.Journal = e.d.journal
+		o.Journal, o.StoredCall = e.d.journal, e.task.Durable.Submitted
 	}
 	if ses.SharedFate && e.suspect() {
 		o.Trial = ses.trialTime(e)

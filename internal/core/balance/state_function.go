@@ -38,11 +38,11 @@ type function struct {
 	candidates *candidateTable       // nil without task.KeepLatest
 	shelves    map[task.Shelf]*shelf // its cold tasks
 
-	sound                          soundSuccesses
-	slotsCheck                     slotsCheck
-	timeoutsInWorkers              wasteScore // see watchForTooManySlots
-	overloadWarning, slotsWarning  warningPause
-	failingWarning, maxWaitWarning warningPause
+	sound                                          soundSuccesses
+	slotsCheck                                     slotsCheck
+	timeoutsInWorkers                              wasteScore // see watchForTooManySlots
+	overloadWarning, slotsWarning                  warningPause
+	failingWarning, maxWaitWarning, overdueWarning warningPause
 
 	pool                poolRecord
 	submitted, finished measure.Rate

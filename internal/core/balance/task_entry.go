@@ -21,6 +21,7 @@ type entry struct {
 	replaced       bool       // a newer task of its key has started, so it gets no further attempt
 	big            bool       // larger than the limit of its function when it was last QUEUED; see payloadLimits
 	ownerSaves     bool       // see ForwardSaves
+	ownerEnqueued  bool       // likewise
 	marked         bool       // markRunning has handled its present attempt
 	landmark       bool       // it is among the landmarks of its queue
 	awaitedAttempt int32      // the past attempt (from 1) that its worker may reclaim until due; 0: none
@@ -110,10 +111,11 @@ type pastAttempt struct {
 	worker  string
 	// principal is that of the worker.
 	principal   string
-	lost        bool // with its worker, which may reclaim it
-	counted     bool // counted in entry.lost
-	blamed      bool // counted in entry.lossesSinceFailure
-	notBlamed   bool // not blamed for the loss: its worker was draining, or had a suspect on trial
+	lost        bool    // with its worker, which may reclaim it
+	counted     bool    // counted in entry.lost
+	blamed      bool    // counted in entry.lossesSinceFailure
+	notBlamed   bool    // not blamed for the loss: its worker was draining, or had a suspect on trial
+	overdue     overdue // of its assignment, when it was lost
 	company     lostCompany
 	began       time.Time // when it was assigned
 	lastHeard   time.Time // when its worker was last heard; zero if the attempt was restored from the store

@@ -136,6 +136,8 @@ type Explanation struct {
 	// PeerWorker runs the task if Session is remote; empty if that is not known.
 	PeerWorker string
 	Unsent     bool
+	// Overdue says that the attempt has run out of time, and the task waits for its handler to end.
+	Overdue bool
 	// Step is the one that the handler is in, if its worker has reported one.
 	Step task.StepTry
 	// WaitsFor is what keeps the task from its queue. If it is empty, the task runs, or waits in the queue.
@@ -220,6 +222,7 @@ func (s *State) Explain(now time.Time, ref Ref) (x Explanation, ok bool) {
 		x.Session = e.current.session
 		x.Started = e.current.started()
 		x.Unsent = e.unsent()
+		x.Overdue = e.awaitsHandler()
 		if e.current.extra != nil {
 			x.PeerWorker = e.current.extra.progress.WorkerID
 			x.Step = e.current.extra.progress.Step

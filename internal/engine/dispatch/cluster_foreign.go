@@ -21,6 +21,8 @@ type ForeignSubmission struct {
 	Trial time.Duration
 	// TakesSaves passes the saves of the task to its waiter, a SaveWaiter.
 	TakesSaves bool
+	// StoredCall is the task's Origin.StoredCall.
+	StoredCall bool
 	// KeySeed and EnqueuedMicros go to the worker only with TakesSaves.
 	KeySeed        task.KeySeed
 	EnqueuedMicros int64
@@ -52,7 +54,7 @@ func (d *Dispatcher) SubmitForeign(w Waiter, batch []ForeignSubmission) {
 		b.Ticket = ticket(ref, b.Number)
 		d.wait(w, b.Ticket)
 		if b.TakesSaves {
-			d.state.ForwardSaves(ref)
+			d.state.ForwardSaves(ref, b.StoredCall)
 			d.delivery.seeds.put(ref, foreignSeed{b.KeySeed, b.EnqueuedMicros})
 		}
 		if b.hasInputs() {

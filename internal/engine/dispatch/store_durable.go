@@ -79,6 +79,8 @@ type Explanation struct {
 	// for a task with an outcome.
 	StuckSlots int
 	StuckAt    []string
+	// Overdue says that the running attempt has run out of time, and the task waits for its handler to end.
+	Overdue bool `json:",omitempty"`
 	// SlotHolder is set if the task is queued, and none of the Slots is free.
 	SlotHolder balance.SlotUse
 	// Failing describes the workers that are failing for the function. It is also set for a task that has failed or

@@ -10,6 +10,10 @@ import (
 	"reparto/internal/core/task"
 )
 
+// OverdueCure says what to do about a handler that its task waits for; see balance.HandlerOverdue.
+const OverdueCure = "if it hangs, restart its worker; then make the handler return when it is cancelled, " +
+	"run it in a process, or give it the option to retry while running"
+
 // logWarnings writes a line for each warning of the core, which keeps them from repeating. inFile has the limits that
 // the file of --functions sets.
 func logWarnings(log *slog.Logger, warnings []balance.Warning, inFile map[string]task.FunctionLimits) {
@@ -32,6 +36,9 @@ func logWarnings(log *slog.Logger, warnings []balance.Warning, inFile map[string
 		case balance.WorkerFailing:
 			warn(w, w.Function, "worker_id", w.WorkerID, "function", w.Function, "task_id", w.TaskID, "reason", w.Reason,
 				"passed_over", w.PassedOver)
+		case balance.HandlerOverdue:
+			log.Warn("a handler has not returned after its time ran out, and its task waits for it",
+				"function", w.Function, "task_id", w.TaskID, "worker_id", w.WorkerID, "do", OverdueCure)
 		case balance.WorkerRecovered:
 			log.Info("worker has recovered", "worker_id", w.WorkerID, "function", w.Function)
 		}

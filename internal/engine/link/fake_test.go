@@ -279,7 +279,12 @@ type worker struct {
 // work connects a worker. run may sleep; its result is "NAME: PAYLOAD" by default.
 func (b *node) work(t testing.TB, id string, slots int, run func(dispatch.Assignment) dispatch.Result, functions ...string) *worker {
 	t.Helper()
-	ses, err := b.Attach(dispatch.Registration{WorkerID: id, Slots: slots, Functions: functions})
+	return b.workAs(t, dispatch.Registration{WorkerID: id, Slots: slots, Functions: functions}, run)
+}
+
+func (b *node) workAs(t testing.TB, r dispatch.Registration, run func(dispatch.Assignment) dispatch.Result) *worker {
+	t.Helper()
+	ses, err := b.Attach(r)
 	if err != nil {
 		t.Fatal(err)
 	}

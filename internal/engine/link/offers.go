@@ -57,7 +57,8 @@ func (l *Link) readOffers() {
 	clear(o.keys)
 	clear(o.reserved)
 	for _, f := range l.backend.Offers() {
-		key := fmt.Sprint(f.MaxPayload, f.Functions, f.Repeatable, f.Notes, f.Saves, f.Pages, f.Repeats, f.Forwards)
+		key := fmt.Sprint(f.MaxPayload, f.Functions, f.Repeatable, f.Exclusive,
+			f.Notes, f.Saves, f.Pages, f.Repeats, f.Forwards)
 		known := o.known[key]
 		if known == nil {
 			o.last++
@@ -65,6 +66,7 @@ func (l *Link) readOffers() {
 				Id:              o.last,
 				Functions:       f.Functions,
 				Repeatable:      f.Repeatable,
+				Exclusive:       f.Exclusive,
 				Notes:           f.Notes,
 				Saves:           f.Saves,
 				Pages:           f.Pages,

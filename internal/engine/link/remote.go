@@ -129,7 +129,7 @@ func (r *remote) fill(m *linkpb.Assign, all []dispatch.Assignment) {
 		t.TakesOutput, t.LastAttempt, t.CountedAttempt = a.TakesOutput, a.Last, int32(a.Counted)
 		// Not a.TakesSaves, which is that of the offer: the peer may choose a worker of another one.
 		t.TakesSaves, t.HasSaves, t.Steps = a.Origin.Durable, a.HasSaves, stepsToWire(a.Steps)
-		t.RunJournal = a.Journal
+		t.RunJournal, t.StoredCall = a.Journal, a.Origin.StoredCall
 		t.KeySeedHigh, t.KeySeedLow = seedToWire(a.KeySeed)
 		t.EnqueueTimeUs = a.EnqueuedMicros
 		moreSavesToWire(t, a.More)

@@ -47,6 +47,7 @@ const (
 	cleanUpsRun           promise = "28 a clean-up runs unless its parent succeeds"
 	oneOriginal           promise = "29 a unique value has one original"
 	wholeStream           promise = "30 a streamed answer is whole, or ends with an error"
+	noOverlap             promise = "a job does not run beside its own retry"
 	deployRestartsNothing promise = "replacing a lone balancer restarts no job"
 	invariant             promise = "the core's invariants"
 	harness               promise = "the simulation's own set-up"
@@ -127,6 +128,7 @@ func (f *findings) checkPromises() {
 	f.checkLatestWins()
 	f.checkLimitsHold()
 	f.checkWorkStarts()
+	f.checkRetriesWait()
 	f.checkTurns()
 	f.checkQuota()
 	f.checkBulkIsAtOnce()

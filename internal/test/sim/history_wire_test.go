@@ -132,8 +132,9 @@ func (t *tap) receive(frame *pb.WorkResponse) *balancer {
 	}
 	for _, c := range frame.GetCancelTasks() {
 		// A peer applies the limits of time by itself. Their attempt ends when the owner learns of that.
+		// That of an exclusive function ends with its handler.
 		byTime := c.GetReason() == task.CancelAttemptTimeout || c.GetReason() == task.CancelDeadline
-		if !byTime || !t.w.plan.Link {
+		if !byTime || !t.w.plan.Link && !t.w.plan.Exclusive {
 			t.endAssignment(c.GetToken())
 		}
 	}

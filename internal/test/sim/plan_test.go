@@ -121,6 +121,7 @@ type plan struct {
 	Keys       int
 	LongShare  int // percent of the tasks that have long handlers
 	Theme      string
+	Exclusive  bool // the workers declare that retries wait for the earlier handler
 
 	// Faults begin during FaultTime, at most FaultsApart from each other. AimedShare percent of them
 	// wait for a point.
@@ -166,6 +167,7 @@ func planOf(seed uint64) *plan {
 		p.Functions = []string{plain, pick(d, limited, strict, latest, debounced)}
 	}
 	p.LongShare = pick(d, 12, 40)
+	p.Exclusive = diceOf(seed, "exclusive").chance(60)
 	p.chooseWorkers(diceOf(seed, "workers"))
 	p.chooseLimits(diceOf(seed, "limits"))
 	p.chooseFaultTimes(diceOf(seed, "fault times"))

@@ -48,6 +48,7 @@ func (w *world) newWorker(number int) *process {
 		o := worker.Options{
 			ID: fmt.Sprintf("%s.%d", p.name, lives.Add(1)), Slots: plan.Slots, Prefetch: plan.Prefetch, DrainTimeout: cmp.Or(plan.DrainTimeout, 5*time.Second),
 			Log: slog.New(logHandler{history: w.history, life: l}), Reconnecting: true,
+			RetryWhileRunning: w.plan.retryWhileRunning(handlers),
 		}
 		token, _ := dial.Token(w.token("workers"), proxyAddress)
 		options := append(worker.DialOptions(nil), w.dialer(l.host, o.ID), token, grpc.WithChainStreamInterceptor(w.tapStreams(p, l), l.freezeStream))

@@ -57,7 +57,8 @@ class _Reporter:
         with _scope(ctx):
             try:
                 result = await call_next(ctx, payload)
-                if ctx._reason == "ATTEMPT_TIMEOUT":
+                counts = ctx._is_awaited() and not ctx._is_void()
+                if ctx._reason == "ATTEMPT_TIMEOUT" and not counts:
                     self._report(ctx, TimeoutError("the attempt timed out"))
                 return result
             except BaseException as error:

@@ -94,7 +94,7 @@ async function bundle(): Promise<string> {
 
 // The scenarios share each process, so there are only as many as the longest has steps.
 test("all scenarios, with kill -9 after each step", { timeout: 400_000 }, async () => {
-  const b = await balancer("--reconnect-window=1ms");
+  const b = await balancer("--reconnect-window=1ms", "--claim-window=1ms");
   const c = client(b.grpc);
   const program = await bundle();
   const open = new Map<string, Awaited<ReturnType<typeof prepare>>>();

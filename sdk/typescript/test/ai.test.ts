@@ -306,7 +306,7 @@ test.each([
   { timeout: 400_000 },
   async (victim, ai) => {
     const window = victim === "worker" ? "1ms" : "2m";
-    const flags = [`--store=file:${directory()}`, "--claim-window=2m", `--reconnect-window=${window}`];
+    const flags = [`--store=file:${directory()}`, `--claim-window=${window}`, `--reconnect-window=${window}`];
     let b = await balancer(...flags);
     const network = await proxy(b.grpc);
     const c = client(network.url);

@@ -1,6 +1,9 @@
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
 import { json, type WorkerOptions } from "@reparto/sdk/node";
+import { build } from "esbuild";
 import { expect, test } from "vitest";
-import { balancer, client, node } from "./setup.js";
+import { balancer, client, directory, node } from "./setup.js";
 
 async function start(options: WorkerOptions = {}, ...args: string[]) {
   const b = await balancer();
@@ -111,20 +114,41 @@ test("a handler that blocks after an await is named while it blocks", async () =
   await w.prints("(running handlers: blockLater)");
 });
 
-test("with stallTimeout, heartbeats continue while a handler blocks", async () => {
+test("by default, heartbeats continue while a handler blocks", async () => {
   const b = await balancer("--heartbeat=2s");
   const c = client(b.grpc);
-  const [kept, lost] = [90_000, 0].map((stallTimeout) => json({ balancer: b.grpc, slots: 1, stallTimeout }));
+  const [kept, lost] = [undefined, 0].map((stallTimeout) =>
+    json({ balancer: b.grpc, slots: 1, stallTimeout }),
+  );
   const first = await c.enqueue("block", "");
   const w = node("test/troubled-worker.mjs", kept!);
   await expect.poll(() => c.get(first)).toMatchObject({ state: "running" });
-  // A worker without the option blocks later. Once it has lost its task, enough time has passed.
+  // A worker without the thread blocks later. Once it has lost its task, enough time has passed.
   const second = await c.enqueue("block", "");
   await node("test/troubled-worker.mjs", lost!).prints("by the handler of block.");
   await expect.poll(() => c.get(second)).not.toMatchObject({ state: "running" });
   expect(await c.get(first)).toMatchObject({ state: "running" });
   w.child.stdin.end("x");
   expect(await c.wait(first)).toMatchObject({ attempt: 1 });
+});
+
+test("a bundled worker runs without the thread, and starts no relay.js of its program", async () => {
+  const b = await balancer();
+  const place = directory();
+  writeFileSync(join(place, "relay.js"), "process.stdout.write('another program')");
+  const outfile = join(place, "worker.mjs");
+  const contents = `import { Worker } from "./dist/node.js";
+    await new Worker({ balancer: process.argv[2] }).task("f", () => "served").run();`;
+  await build({
+    stdin: { contents, resolveDir: "." },
+    outfile,
+    bundle: true,
+    format: "esm",
+    platform: "node",
+  });
+  const w = node(outfile, b.grpc);
+  expect((await client(b.grpc).submit("f", "")).text()).toBe("served");
+  expect(w.output()).not.toContain("another program");
 });
 
 test.each([

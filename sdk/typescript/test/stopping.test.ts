@@ -41,7 +41,7 @@ test("after a silence of two heartbeats, neither a prefetched nor a new task sta
   const [running, prefetched, marker] = [assign("gate"), assign("late"), assign("late")];
   marker.cancel();
   await marker.result();
-  vi.setSystemTime(Date.now() + 1_200_000); // as after a suspended machine
+  vi.setSystemTime(Date.now() + 1_500_000); // as after a suspended machine
   g.release();
   expect((await running.result()).failure).toBeUndefined();
   for (const task of [assign("late"), prefetched]) {

@@ -309,7 +309,9 @@ type Offer struct {
 	// They and their balancer know FAILED STEPS of reparto.v1, and Task.repeat_failed and `repeat_steps`.
 	Repeats bool `protobuf:"varint,43,opt,name=repeats,proto3" json:"repeats,omitempty"`
 	// They have Register.forwards, and their balancer knows FORWARDING of reparto.v1.
-	Forwards      bool `protobuf:"varint,44,opt,name=forwards,proto3" json:"forwards,omitempty"`
+	Forwards bool `protobuf:"varint,44,opt,name=forwards,proto3" json:"forwards,omitempty"`
+	// As reparto.v1.Register.exclusive_functions.
+	Exclusive     []string `protobuf:"bytes,45,rep,name=exclusive,proto3" json:"exclusive,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -419,6 +421,13 @@ func (x *Offer) GetForwards() bool {
 		return x.Forwards
 	}
 	return false
+}
+
+func (x *Offer) GetExclusive() []string {
+	if x != nil {
+		return x.Exclusive
+	}
+	return nil
 }
 
 // Hello opens a conversation with a peer, and ends the one before.
@@ -1051,7 +1060,9 @@ type Task struct {
 	EnqueueTimeUs int64 `protobuf:"varint,52,opt,name=enqueue_time_us,json=enqueueTimeUs,proto3" json:"enqueue_time_us,omitempty"`
 	// Set for a task that may have ended processes, if the peer has shared_fate. The peer runs no other
 	// such task for this long, and sends Progress for this one before it starts it.
-	TrialUs       int64 `protobuf:"varint,53,opt,name=trial_us,json=trialUs,proto3" json:"trial_us,omitempty"`
+	TrialUs int64 `protobuf:"varint,53,opt,name=trial_us,json=trialUs,proto3" json:"trial_us,omitempty"`
+	// The task is durable, and yet a call, whose caller waits.
+	StoredCall    bool `protobuf:"varint,54,opt,name=stored_call,json=storedCall,proto3" json:"stored_call,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1301,6 +1312,13 @@ func (x *Task) GetTrialUs() int64 {
 		return x.TrialUs
 	}
 	return 0
+}
+
+func (x *Task) GetStoredCall() bool {
+	if x != nil {
+		return x.StoredCall
+	}
+	return false
 }
 
 // Signal is as reparto.v1.Signal.
@@ -3113,7 +3131,7 @@ const file_reparto_link_v1_link_proto_rawDesc = "" +
 	"\vshared_fate\x18\b \x01(\bR\n" +
 	"sharedFate\x12'\n" +
 	"\x0fworker_draining\x18\t \x01(\bR\x0eworkerDraining\x12\"\n" +
-	"\fdescriptions\x18\x14 \x01(\x04R\fdescriptions\"\xb3\x02\n" +
+	"\fdescriptions\x18\x14 \x01(\x04R\fdescriptions\"\xd1\x02\n" +
 	"\x05Offer\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\rR\x02id\x12\x1c\n" +
 	"\tfunctions\x18\x02 \x03(\tR\tfunctions\x12\x12\n" +
@@ -3127,7 +3145,8 @@ const file_reparto_link_v1_link_proto_rawDesc = "" +
 	"\x05saves\x18) \x01(\bR\x05saves\x12\x14\n" +
 	"\x05pages\x18* \x01(\bR\x05pages\x12\x18\n" +
 	"\arepeats\x18+ \x01(\bR\arepeats\x12\x1a\n" +
-	"\bforwards\x18, \x01(\bR\bforwards\"\xc2\x01\n" +
+	"\bforwards\x18, \x01(\bR\bforwards\x12\x1c\n" +
+	"\texclusive\x18- \x03(\tR\texclusive\"\xc2\x01\n" +
 	"\x05Hello\x12\"\n" +
 	"\fconversation\x18\x01 \x01(\x04R\fconversation\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x124\n" +
@@ -3175,7 +3194,7 @@ const file_reparto_link_v1_link_proto_rawDesc = "" +
 	"longest_us\x18\a \x01(\x03R\tlongestUs\x12\x1f\n" +
 	"\vshortest_us\x18\b \x01(\x03R\n" +
 	"shortestUs\x12#\n" +
-	"\rpayload_bytes\x18\t \x01(\x05R\fpayloadBytes\"\x95\t\n" +
+	"\rpayload_bytes\x18\t \x01(\x05R\fpayloadBytes\"\xb6\t\n" +
 	"\x04Task\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\x05R\aattempt\x12\x14\n" +
@@ -3212,7 +3231,9 @@ const file_reparto_link_v1_link_proto_rawDesc = "" +
 	"\fkey_seed_low\x183 \x01(\x06R\n" +
 	"keySeedLow\x12&\n" +
 	"\x0fenqueue_time_us\x184 \x01(\x03R\renqueueTimeUs\x12\x19\n" +
-	"\btrial_us\x185 \x01(\x03R\atrialUs\x1a;\n" +
+	"\btrial_us\x185 \x01(\x03R\atrialUs\x12\x1f\n" +
+	"\vstored_call\x186 \x01(\bR\n" +
+	"storedCall\x1a;\n" +
 	"\rMetadataEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"j\n" +

@@ -86,7 +86,7 @@ class Attempt:
 
     def save(self, ctx: Context, save: worker_pb2.Save) -> Answer:
         with self._tasks.lock:
-            if ctx._reason or self._record.ctx is not ctx:
+            if not ctx._may_send(save) or self._record.ctx is not ctx or self._record.done:
                 return answered(None)
             saved = saves.apply(self._tasks, self._record, save)
         if self._check and not (save.poll or save.HasField("begin_again")):
@@ -197,7 +197,8 @@ class Attempt:
         tasks, record, task = self._tasks, self._record, self._record.task
         record.ctx = None
         reason = self._ctx._reason
-        if reason == "DEADLINE" or reason == "ATTEMPT_TIMEOUT" and self._ctx.last_attempt:
+        is_final = self._ctx.last_attempt and not self._ctx._is_awaited()
+        if reason == "DEADLINE" or reason == "ATTEMPT_TIMEOUT" and is_final:
             outcome = cancellation(reason)  # a balancer has ended the task before a late result
         self._entry.end_time.GetCurrentTime()
         if isinstance(outcome, pb.Failure):

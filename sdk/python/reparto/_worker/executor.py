@@ -69,6 +69,7 @@ class Executor:
     async def run(self, handler: Handler, ctx: Context) -> bytes | str:
         """Return the result, or the reference to its upload."""
         ctx._policy, ctx._encode_payload = handler.policy, handler.encode_payload
+        ctx._exclusive = handler.exclusive
         with contextlib.ExitStack() as cleanup:
             if self._settings.tracing:
                 cleanup.enter_context(self._settings.tracing.process(ctx, self._settings.id))

@@ -73,7 +73,7 @@ class Outputs:
 
     def save(self, ctx: Context, save: pb.Save) -> Answer:
         with self._lock:
-            if ctx._reason or not (out := self._of(ctx)):
+            if not ctx._may_send(save) or not (out := self._of(ctx)):
                 return answered(None)
             return out.saves.add(save, self._send, self._max_message)
 

@@ -132,6 +132,9 @@ class Pool:
                 ctx._interrupt()
             elif ctx._interruptible:
                 self._handover.withdraw(ctx)
+        elif ctx and reason != "ATTEMPT_TIMEOUT":  # it may wait for the save of a late step
+            ctx._exclusive = False
+            self.outputs.cancel(token)
 
     def cancel_soon(self, token: int, reason: str) -> None:
         """Like `cancel`, but any thread may call it."""
@@ -295,7 +298,8 @@ class Pool:
             returned = unready = False
             if handler and task.takes_saves:
                 ctx._encode_payload = handler.encode_payload
-                ctx._policy, unready = handler.policy, bool(task.next_page) or needs_revision(task)
+                ctx._policy, ctx._exclusive = handler.policy, handler.exclusive
+                unready = bool(task.next_page) or needs_revision(task)
             if handler and not handler.is_async and not unready:
                 if handover.begin(handler, ctx):
                     ctx._task = None

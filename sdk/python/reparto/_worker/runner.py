@@ -62,6 +62,8 @@ class Redial:
         self._waits = backoff(self._longest)
         self._window = 0.0
         self._claim_by = 0.0
+        self._jobs_window = 0.0  # these two are the same for enqueued tasks
+        self._claim_jobs_by = 0.0
 
     def wait_after(self, session: Session | None, runs_tasks: bool) -> float:
         now = time.monotonic()
@@ -71,13 +73,17 @@ class Redial:
             if steady or session.closed_at or longest != self._longest:
                 self._longest, self._waits = longest, backoff(longest)
             self._window = session.ack.reconnect_window_ms / 1000
+            self._jobs_window = session.ack.claim_window_ms / 1000
             if session.drain:
                 return session.drain.reconnect_after_ms / 1000 + next(self._waits)
             if steady or runs_tasks:  # it must not lose them to the backoff after short sessions
                 self._claim_by = now + self._window
+                self._claim_jobs_by = now + self._jobs_window
             if steady:
                 return random.uniform(0, min(0.2, self._window / 5 or 0.2))
         wait = next(self._waits)
+        if runs_tasks and now < self._claim_jobs_by:
+            wait = min(wait, self._jobs_window / 10)
         return min(wait, self._window / 5) if now < self._claim_by else wait
 
 

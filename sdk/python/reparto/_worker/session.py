@@ -59,6 +59,7 @@ class Session:
             run_id=run_id,
             attempt=attempt,
             functions=sorted(pool.handlers),
+            exclusive_functions=[name for name, each in pool.handlers.items() if each.exclusive],
             slots=max(1, len(running)) if leaving else settings.capacity,
             labels=settings.labels,
             build=settings.build,

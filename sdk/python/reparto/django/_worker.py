@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import copy
 import dataclasses
 import logging
 import sys
@@ -130,15 +131,17 @@ def equip(
     run: Callable[[Context, bytes], Any],
 ) -> Offers:
     """Add the handlers. Return the offers without earlier names that the project uses itself."""
-    handler = Handler(run, policy=attempts.policy)  # one for all, so they share its threads
+    handler = Handler(run, policy=attempts.policy)
+    exclusive = copy.copy(handler)  # it has the same pool_owner, so all tasks share their threads
+    exclusive.exclusive = True
     worker.middleware(attempts.finish)
     for function in offers.current:
-        worker._add(function, handler)
+        worker._add(function, exclusive if attempts.is_exclusive(function) else handler)
     if backend.config.configure_worker:
         import_string(backend.config.configure_worker)(worker)
     earlier = [function for function in offers.earlier if function not in worker._handlers]
     for function in earlier:
-        worker._add(function, handler)
+        worker._add(function, exclusive if attempts.is_exclusive(function) else handler)
     return Offers(offers.current, earlier)
 
 

@@ -93,7 +93,7 @@ async def kill_until_done(client, lines, effects):
     return kills
 
 
-@pytest.mark.parametrize("flags", [["--reconnect-window=10ms"]])
+@pytest.mark.parametrize("flags", [["--reconnect-window=10ms", "--claim-window=10ms"]])
 async def test_killed_after_every_step(provider, balancer, client):
     """The scenarios share each process, so there are only as many as the longest has steps."""
     signal.alarm(10 * PATIENCE)  # it does the work of many tests

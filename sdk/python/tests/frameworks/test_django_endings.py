@@ -19,7 +19,7 @@ from reparto import Backoff, Fail
 from shop import tracking
 from shop.models import Job
 
-@task(retry_on=Exception, max_attempts=2, backoff=Backoff(initial="1ms"))
+@task(retry_on=Exception, max_attempts=2, backoff=Backoff(initial="1ms"), retry_while_running=True)
 def work(how):
     ctx = current_context()
     Path(ctx.task_id).touch()
@@ -61,7 +61,7 @@ def start(how, **options):
 
 @pytest.fixture
 def flags():
-    return ["--max-lost-durable=1"]
+    return ["--max-lost-durable=1", "--claim-window=1s"]
 
 
 class Site:

@@ -110,16 +110,16 @@ def test_task_that_outlasts_its_timeout_runs_once(shop, sync, enqueue):
     eager, last, cancelled, stops = enqueue(
         *(f"{name}.enqueue()" for name in ["eager", "last", "cancelled", "stops"])
     )
-    eventually(lambda: [each.reason for each in sync.get(invoice).attempts].count("SNOOZED") >= 2)
-    eventually(lambda: runs().count("eager") >= 2 and "cancelled" in runs() and sync.get(last).done)
+    eventually(lambda: sync.explain(invoice).stuck and sync.explain(last).stuck)
+    eventually(lambda: runs().count("eager") >= 2 and "cancelled" in runs())
     assert sync.wait(stops) == b"null"
     sync.cancel(cancelled)
     eventually(lambda: sync.explain(cancelled).stuck)
     (shop.root / "release").touch()
-    assert sync.wait(invoice) == b'"sent"'
+    assert sync.wait_many([invoice, last]) == [b'"sent"'] * 2
     assert runs().count("invoice") == 1
     statuses = [last_signal(shop, id) for id in (invoice, last, cancelled)]
-    assert statuses == [ported("SUCCESSFUL"), "FAILED", "FAILED"]
+    assert statuses == [ported("SUCCESSFUL"), ported("SUCCESSFUL"), "FAILED"]
 
 
 @pytest.mark.parametrize("flag", ["--slots=1", "--processes=1"])

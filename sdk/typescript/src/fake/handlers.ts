@@ -107,7 +107,8 @@ export class Handlers implements Host {
   }
 
   save(job: Job, request: SaveRequest): Promise<Saved> {
-    const entry = this.#running.get(job)!;
+    const entry = this.#running.get(job);
+    if (!entry) return Promise.reject(job.cancelled); // a late step of a task that has ended
     const check = this.#checks?.get(entry);
     if (request.beginAgain) check?.noteEnd();
     const saved = this.runs.save(entry, request);
@@ -192,10 +193,18 @@ export class Handlers implements Host {
     const { settings } = worker;
     const assign = () => assignmentOf(entry, this.runs.savedBy(entry), ledger.now);
     const job = new Job(assign(), performance.now(), new Stragglers(settings));
-    const cancelTimeout = after(job.deadline - performance.now(), () => {
+    const offers = worker.offers();
+    // A real worker would kill the process of a handler that goes on.
+    const awaitsHandler = offers.get(entry.task.function)!.exclusive && !entry.live && !settings.processes;
+    const expiresAt = performance.now() + Number(job.assigned.timeRemainingMs);
+    let cancelTimeout = after(job.deadline - performance.now(), () => {
       if (job.answer) return; // `checkReplay` takes none of the attempt's time
       job.expire();
       if (job.cancelled?.reason !== "ATTEMPT_TIMEOUT") return ledger.expire(entry);
+      if (awaitsHandler) {
+        cancelTimeout = after(expiresAt - performance.now(), () => ledger.expire(entry));
+        return;
+      }
       const failure = create(FailureSchema, {
         reason: "ATTEMPT_TIMEOUT",
         message: "the attempt timed out",
@@ -213,7 +222,6 @@ export class Handlers implements Host {
     this.#running.set(job, entry);
     job.state = "running";
     job.span = settings.tracing?.process(job.assigned, settings.id);
-    const offers = worker.offers();
     const equipment = { ...this.equipment, offers };
     const newDryRun = () => new DryRun(this.limits, settings, { ...equipment, beforeSend: undefined });
     this.#checks?.set(entry, new ReplayCheck(entry, assign, newDryRun, this.#checks.get(entry)));

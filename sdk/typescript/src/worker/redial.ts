@@ -10,6 +10,7 @@ export class Redial {
   #failures = 0;
   #longest = LONGEST_MS;
   #reconnectWindow = 0;
+  #claimWindow = 0;
   #brokeAt = -Infinity;
 
   /** With `runsTasks`, even the break of a short session must not outlast the reconnect window. */
@@ -17,6 +18,7 @@ export class Redial {
     if (ack) {
       this.#longest = Math.min(Math.max(Number(ack.claimWindowMs) / 2 || LONGEST_MS, 100), LONGEST_MS);
       this.#reconnectWindow = Number(ack.reconnectWindowMs);
+      this.#claimWindow = Number(ack.claimWindowMs);
     }
     if (ack && !drained && runsTasks) this.#brokeAt = now;
     if (drained || lastedMs >= STEADY_MS) this.#failures = 0;
@@ -24,7 +26,8 @@ export class Redial {
       this.#brokeAt = now;
       return Math.random() * 200;
     }
-    const wait = backoff(this.#failures++, this.#longest);
+    let wait = backoff(this.#failures++, this.#longest);
+    if (runsTasks && now < this.#brokeAt + this.#claimWindow) wait = Math.min(wait, this.#claimWindow / 10);
     return now < this.#brokeAt + this.#reconnectWindow ? Math.min(wait, this.#reconnectWindow / 5) : wait;
   }
 }

@@ -8,7 +8,7 @@ import { WorkRequestSchema, type WorkRequest } from "../gen/reparto/v1/worker_pb
 import { Addresses } from "../grpc/addresses.js";
 import { Outbox } from "../grpc/outbox.js";
 import { Queue } from "../queue.js";
-import { directDialer, heartbeatMs, type RelayEvent, type RelayRequest } from "./stream.js";
+import { directDialer, heartbeatMs, sharedNow, type RelayEvent, type RelayRequest } from "./stream.js";
 
 const addressesByUrl = new Map<string, Addresses>();
 
@@ -46,7 +46,7 @@ parentPort!.on("message", async ({ endpoint, stallTimeout, port }: RelayRequest)
   try {
     for await (const frame of directDialer(endpoint, addresses).work(frames(), ended.signal)) {
       if (frame.ack) heartbeats ??= setInterval(beat, heartbeatMs(frame.ack));
-      post({ kind: "frame", frame, readAt: Date.now() });
+      post({ kind: "frame", frame, readAt: sharedNow() });
     }
     post({ kind: "end" });
   } catch (error) {
@@ -57,3 +57,5 @@ parentPort!.on("message", async ({ endpoint, stallTimeout, port }: RelayRequest)
     outbox.close();
   }
 });
+
+parentPort!.postMessage("loaded");

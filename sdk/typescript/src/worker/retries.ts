@@ -22,6 +22,12 @@ export interface HandlerOptions {
    * for these fields. Default: the task's backoff.
    */
   backoff?: { initial?: Duration; multiplier?: number; maximum?: Duration; jitter?: number };
+  /**
+   * Whether a retry may start while the handler of an attempt that has timed out still runs. With false, an
+   * enqueued task waits until that handler returns or its worker is lost, and the handler's late result and steps
+   * count. Default: false for a job, and otherwise true.
+   */
+  retryWhileRunning?: boolean;
 }
 
 type Backoff = NonNullable<HandlerOptions["backoff"]>;

@@ -11,7 +11,7 @@ import { Redial } from "./redial.js";
 import { Refusals } from "./refusals.js";
 import { Session, type Ending, type SessionHooks } from "./session.js";
 import { catchStrays } from "./strays.js";
-import { directDialer, heartbeatMs, threadDialer, type Dialer } from "./stream.js";
+import { dialerFor, heartbeatMs, type Dialer } from "./stream.js";
 import type { Watchdog } from "./watchdog.js";
 
 /** How long cancelled handlers get to end. */
@@ -30,6 +30,7 @@ function nameOf({ url, address }: Settings["endpoint"]): string {
 export class Runner {
   readonly #pool: Pool;
   readonly #watchdog: Watchdog;
+  readonly #exclusive: string[];
   readonly #stopping = new AbortController();
   readonly #ended = new AbortController();
   readonly #redial = new Redial();
@@ -49,13 +50,14 @@ export class Runner {
 
   constructor(
     private readonly settings: Settings,
-    { pool, watchdog }: { pool: Pool; watchdog: Watchdog },
+    { pool, watchdog, exclusive }: { pool: Pool; watchdog: Watchdog; exclusive: string[] },
     proven = false,
   ) {
     this.#refusals = new Refusals(proven);
     this.#pool = pool;
     pool.stopping = this.#stopping.signal;
     this.#watchdog = watchdog;
+    this.#exclusive = exclusive;
   }
 
   get unfinished(): number {
@@ -74,10 +76,10 @@ export class Runner {
 
   async run(): Promise<void> {
     const { endpoint, stallTimeout, logger } = this.settings;
-    const advice = stallTimeout
-      ? `After ${stallTimeout} ms (stallTimeout) the worker loses its tasks.`
-      : "After three missed heartbeats the worker loses its tasks: set stallTimeout, or compute on a thread.";
-    const dialer = stallTimeout ? threadDialer(endpoint, stallTimeout) : directDialer(endpoint);
+    const dialer = await dialerFor(endpoint, stallTimeout);
+    const advice = dialer.stallTimeout
+      ? `After ${dialer.stallTimeout} ms (stallTimeout) the worker loses its tasks.`
+      : "After three missed heartbeats the worker loses its tasks: set stallTimeout, and keep the SDK out of bundles.";
     const stopWatchdog = this.#watchdog.start(advice, logger);
     const stopCatching = this.settings.catchRejections ? catchStrays() : undefined;
     serving.set(this.#pool, this.settings.id);
@@ -173,6 +175,7 @@ export class Runner {
       runId: this.#runId,
       attempt: ++this.#registrations,
       functions: this.#watchdog.names,
+      exclusiveFunctions: this.#exclusive,
       // A stopping worker asks for no new tasks.
       slots: this.#stopping.signal.aborted
         ? running.filter((claim) => !claim.finished).length || 1

@@ -274,5 +274,6 @@ function assemble(settings: Settings, equipment: Equipment, processes: Processes
     else executor.run(job);
   });
   const executor = new Executor(settings, equipment, pool, watchdog);
-  return { pool, watchdog };
+  const exclusive = [...equipment.offers].flatMap(([name, offer]) => (offer.exclusive ? [name] : []));
+  return { pool, watchdog, exclusive };
 }

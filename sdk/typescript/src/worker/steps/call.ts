@@ -36,6 +36,8 @@ export class Call {
   waits = 0;
   /** A call inside this step has rejected with `Suspended`, so the step has no outcome. */
   unwound = false;
+  /** The function of this step has taken its signal, so it may stop early. */
+  tookSignal = false;
   /** The handler has passed its promise to `Promise.race` or the like. */
   combined = false;
   /** The latest race that it may be part of, and the promise that stands for it there. */

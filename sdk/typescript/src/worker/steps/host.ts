@@ -52,6 +52,8 @@ export interface RunHost {
   typed?: TypedFunction<unknown, unknown>;
   /** It need not settle once the signal has aborted. */
   save(request: SaveRequest): Promise<Saved>;
+  /** Reports whether a step still counts although the signal has aborted, since the balancer waits for the handler. */
+  takesLateStep?(): boolean;
   /** Returns nothing if the attempt is surely the current one, and else a promise that resolves once it is. */
   contact?(): Promise<void> | undefined;
   /** The function retries some errors, and so also its misfits. */

@@ -18,11 +18,10 @@ type RetryOptions struct {
 	From string
 	// DropSignal deletes the signal that the receive From has taken, such as a malformed one. That takes the next.
 	DropSignal bool
-	// Repeat selects failed steps that the handler calls again, although it has dealt with their errors. With nil,
-	// those that are FailedStep.Kept give it the same errors again.
+	// Repeat selects failed steps and children that run again, although the handler has dealt with their errors.
+	// With nil, those that are FailedStep.Kept give it the same errors again.
 	Repeat *Repeat
-	// KeepFailures keeps the handled failures before From. Without it, a retry from a fallback also repeats the step
-	// or the child whose failure has led there.
+	// KeepFailures has no effect: the failures that the handler has dealt with before From always stay.
 	KeepFailures bool
 	// DryRun changes nothing. The call returns the task as it is with TaskInfo.Plan, or the refusal of the retry.
 	DryRun bool
@@ -54,12 +53,12 @@ func (c *Client) RetryTaskWith(ctx context.Context, id string, o RetryOptions) (
 	return info, addDependents(nil, resp.GetDependents()), err
 }
 
-// sendRetry uses RepairTask only for the options that need it.
+// sendRetry uses RepairTask only for a dry run.
 func (c *Client) sendRetry(ctx context.Context, q *pb.RetryTaskRequest, o RetryOptions) (*pb.RetryTaskResponse, error) {
-	if !o.DryRun && !o.KeepFailures {
+	if !o.DryRun {
 		return callWithRetry(ctx, c, q.GetTaskId(), c.tasks.RetryTask, q)
 	}
-	repair := &pb.RepairTaskRequest{Retry: q, DryRun: o.DryRun, KeepFailures: o.KeepFailures}
+	repair := &pb.RepairTaskRequest{Retry: q, DryRun: true}
 	resp, err := callWithRetry(ctx, c, q.GetTaskId(), c.tasks.RepairTask, repair)
 	return resp.GetRetry(), err
 }

@@ -75,7 +75,7 @@ func TestOnAbort_TaskFailsAndIsRetriedFromAName_KeepsOnlyEarlierDecisions(t *tes
 		_, _, err = s.RetryTaskWith(s.Context(), "run", client.RetryOptions{From: "reserve"})
 		s.ok(err)
 		s.wantResult("ok")
-		log.want(s, "gift, reserve, charge")
+		log.want(s, "reserve, charge")
 	})
 }
 

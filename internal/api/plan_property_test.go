@@ -68,10 +68,10 @@ func (r *repairer) finishRun() {
 			// because the child replays the saved failure of a step each time. So retry the parent from the call that
 			// started the child. That creates a new child, which has no saved failures.
 			r.shop.judged.add("needs a new child")
-			r.follow("run --keep-failures --from "+run.GetFailure().GetStep(), nil)
+			r.follow("run --from "+run.GetFailure().GetStep(), nil)
 		case round < 3 && len(run.GetSteps()) > 0 && r.shop.dice.IntN(2) == 0:
 			from := run.GetSteps()[r.shop.dice.IntN(len(run.GetSteps()))].GetName()
-			r.follow("run --from "+from+[]string{"", " --keep-failures"}[r.shop.dice.IntN(2)], nil)
+			r.follow("run --from "+from+[]string{"", " --keep-failures"}[r.shop.dice.IntN(2)], nil) // it has no effect
 		default:
 			r.follow("run", nil)
 		}

@@ -95,7 +95,7 @@ func TestFailedSteps_AreKeptUntilSomethingRepeatsThem(t *testing.T) {
 		h.wantRefusal(h.repeat(false, ""), "INVALID_STEP", "give the name")
 		h.wantRefusal(h.repeat(false, slices.Repeat([]string{"c"}, 101)...), "INVALID_STEP", "at most 100")
 		h.wantRefusal(h.retry("e"), "STEP_NOT_FOUND", `t --repeat e" (forgets kept failures: e)`)
-		h.wantRefusal(h.retry("e"), "STEP_NOT_FOUND", `--from last --keep-failures --repeat e" (repeats`)
+		h.wantRefusal(h.retry("e"), "STEP_NOT_FOUND", `--from last --repeat e" (repeats`)
 
 		h.want(h.repeat(false, "c"), "<nil>")
 		h.resume()
@@ -112,7 +112,7 @@ func TestFailedSteps_AreKeptUntilSomethingRepeatsThem(t *testing.T) {
 		h.want(h.retry("last"), "<nil>")
 		h.resume()
 		h.fail("")
-		h.wantFailed("(a) (b) (c) d (e)")
+		h.wantFailed("(a) (b) (c) d e")
 
 		h.want(h.repeat(true), "<nil>")
 		h.resume()

@@ -79,15 +79,9 @@ func (l *ledger) reopen() error {
 
 // RetryFrom makes the task forget a name and all that it has saved after it, as client.RetryOptions.From does. The
 // next Call repeats these steps, starts new children, takes these signals again and registers its clean-ups anew.
-// The name may also be that of the call whose error has ended the last Call, or ":end", which forgets nothing.
-// Otherwise the error is a *worker.StepError with the reason STEP_NOT_FOUND.
-func (r *Run) RetryFrom(name string) error { return r.rewind(name, false) }
-
-// RetryFromKeepingFailures is RetryFrom, and keeps the failures of the steps before the name, as
-// client.RetryOptions.KeepFailures does.
-func (r *Run) RetryFromKeepingFailures(name string) error { return r.rewind(name, true) }
-
-func (r *Run) rewind(name string, keepFailures bool) error {
+// Failures before the name stay. The name may also be that of the call whose error has ended the last Call,
+// or ":end", which forgets nothing. Otherwise the error is a *worker.StepError with the reason STEP_NOT_FOUND.
+func (r *Run) RetryFrom(name string) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	l := &r.ledger
@@ -98,10 +92,7 @@ func (r *Run) rewind(name string, keepFailures bool) error {
 		return &worker.StepError{Name: name, Reason: string(reason.StepNotFound), Message: "the task has no such name"}
 	}
 	removed := map[string]bool{name: true}
-	var anchors []*pb.Step
-	if keepFailures {
-		anchors = append(anchors, &pb.Step{Name: name})
-	}
+	anchors := []*pb.Step{{Name: name}}
 	for i, other := range l.names {
 		removed[other] = from >= 0 && i >= from
 		if c := l.children[other]; c != nil && c.cleanUp && !removed[other] {
@@ -140,13 +131,30 @@ func (r *Run) DropSignal(name string) error {
 	return r.RetryFrom(name)
 }
 
-// RepeatFailed makes the next Call repeat the failed steps with these names, or without names all of them, although
-// the handler has dealt with their errors. An operator does that with client.RetryOptions.
+// RepeatFailed makes the next Call repeat the failed steps and children with these names, or without names all failed
+// steps, although the handler has dealt with their errors. An operator does that with client.RetryOptions.
 func (r *Run) RepeatFailed(names ...string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	revision := steps.Revision{RepeatFailed: len(names) == 0, RepeatSteps: names}
+	revision := steps.Revision{RepeatFailed: len(names) == 0}
+	for _, name := range names {
+		if c := r.ledger.children[name]; c != nil {
+			r.ledger.reopenChild(c)
+		} else {
+			revision.RepeatSteps = append(revision.RepeatSteps, name)
+		}
+	}
 	r.ledger.finishAttempt(steps.Revise(r.ledger.State, revision).End(steps.Exit{}))
+}
+
+// reopenChild makes the next wait for a child continue it, if it has ended without success.
+func (l *ledger) reopenChild(c *child) {
+	ended := c.outcome
+	if !c.ended() || ended.GetState() == pb.TaskState_TASK_STATE_SUCCEEDED {
+		return
+	}
+	c.outcome = &pb.Input{Name: ended.GetName(), TaskId: ended.GetTaskId(), Digest: ended.GetDigest()}
+	l.Children = append(without(l.Children, map[string]bool{ended.GetName(): true}, (*pb.Input).GetName), c.outcome)
 }
 
 // remove takes names out of the ledger.

@@ -4619,11 +4619,12 @@ type RetryTaskRequest struct {
 	// The name of a step, sleep, receive or child of the task, or Failure.step of its outcome. The task forgets that
 	// name and all that it has saved after it. So its handler repeats these steps, starts new children, and takes
 	// these signals again. It also registers its clean-ups anew. An unknown name gets STEP_NOT_FOUND.
-	// ":end" forgets no name and no failure, and so continues a task with clean-ups.
+	// The failures that the handler has dealt with before that name stay. ":end" forgets no name, and so continues a
+	// task with clean-ups.
 	FromName string `protobuf:"bytes,3,opt,name=from_name,json=fromName,proto3" json:"from_name,omitempty"`
 	// Call all failed steps again, also those whose errors the handler has dealt with. Saved steps stay.
 	RepeatFailed bool `protobuf:"varint,4,opt,name=repeat_failed,json=repeatFailed,proto3" json:"repeat_failed,omitempty"`
-	// Like `repeat_failed`, for the steps with these names; at most 100.
+	// Like `repeat_failed`, for the steps with these names; at most 100. The name of a failed child continues that child.
 	RepeatSteps []string `protobuf:"bytes,5,rep,name=repeat_steps,json=repeatSteps,proto3" json:"repeat_steps,omitempty"`
 	// `from_name` is that of a receive, and the signal that it has taken is deleted, so it takes the next one.
 	DropSignal    bool `protobuf:"varint,6,opt,name=drop_signal,json=dropSignal,proto3" json:"drop_signal,omitempty"`
@@ -4809,8 +4810,7 @@ type RepairTaskRequest struct {
 	Retry *RetryTaskRequest      `protobuf:"bytes,1,opt,name=retry,proto3" json:"retry,omitempty"`
 	// Change nothing. The response has the plan and the task as it is, or the call is refused as the retry would be.
 	DryRun bool `protobuf:"varint,2,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
-	// Keep the handled failures of the steps and children before `from_name`. Without it, the task forgets a failure
-	// that only this name and later ones have followed, and so may run both a step and its fallback.
+	// Has no effect: each retry keeps the handled failures before `from_name`.
 	KeepFailures  bool `protobuf:"varint,3,opt,name=keep_failures,json=keepFailures,proto3" json:"keep_failures,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

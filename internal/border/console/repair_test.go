@@ -61,7 +61,7 @@ func TestRepair_ChatAndItsCleanUpHaveFailed_EachPageSaysWhatToDo(t *testing.T) {
 	}
 }
 
-func TestRetryFrom_AFallback_ShowsThePlanAndOffersToKeepTheFailure(t *testing.T) {
+func TestRetryFrom_AFallback_KeepsTheFailureBeforeIt(t *testing.T) {
 	order := plain("order", task.Failed, "BUG", nil)
 	change := withSteps(order, task.Step{Name: "second", Kind: task.PlainStep, Ended: order.Finished})
 	run := change.Record.Run()
@@ -73,10 +73,8 @@ func TestRetryFrom_AFallback_ShowsThePlanAndOffersToKeepTheFailure(t *testing.T)
 	storetest.Write(t, store, change)
 	s := open(t, store, nil)
 	_, _, page := s.get("retry?task=order&from=second")
-	shows(t, page, "Succeeded, and run again second", "are forgotten first", "Keep these failures")
-	_, _, page = s.get("retry?task=order&from=second&keep_failures=1")
-	shows(t, page, "Stay failed first", "!are forgotten", "!Keep these failures")
-	s.post("tasks/order/retry", "from_name", "second", "keep_failures", "1")
+	shows(t, page, "Succeeded, and run again second", "Stay failed first", "!are forgotten")
+	s.post("tasks/order/retry", "from_name", "second")
 	if r, err := s.backend.Task(t.Context(), "order"); err != nil || r.Run().Anchors.Names != "second" {
 		t.Errorf("after the retry: %+v, %v", r, err)
 	}

@@ -23,12 +23,7 @@ func (a *action) retryByForm(id string) error {
 			return status.Error(codes.InvalidArgument, a.T["NoStepSelected"])
 		}
 	}
-	if a.r.PostFormValue("keep_failures") == "" {
-		return a.api.retryTask(req)
-	}
-	req.IncludeDependents = a.api.hasCancelledDependents(id)
-	_, err := a.api.tasks.RepairTask(a.r.Context(), &pb.RepairTaskRequest{Retry: req, KeepFailures: true})
-	return err
+	return a.api.retryTask(req)
 }
 
 func (cl *clients) retryTask(req *pb.RetryTaskRequest) error {

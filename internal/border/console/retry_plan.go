@@ -17,10 +17,6 @@ type retryFromData struct {
 	// Effects has a table row for each kind of effect that the retry would have, with the names of the affected steps.
 	Effects                 []planRow
 	Incomplete, Interrupted bool
-	// KeepFailures says whether the user has chosen the retry option keep_failures. While the option is off, Spared
-	// names the failed steps and child tasks that the option would keep from running again.
-	KeepFailures bool
-	Spared       string
 	// Signal is set if the retry starts at a step that has received a signal, and names that signal. Ancestor is the ID
 	// of the topmost ancestor that is retried together with the task, if there is one.
 	Signal, Ancestor string
@@ -32,7 +28,6 @@ type planRow struct{ Label, Names string }
 // would do.
 func (p *page) askRetryFrom() (any, error) {
 	d := &retryFromData{ID: p.r.FormValue("task"), From: p.r.FormValue("from")}
-	d.KeepFailures = p.r.FormValue("keep_failures") != ""
 	t, err := runs.Get(p.r.Context(), p.api.tasks, d.ID, pb.TaskView_TASK_VIEW_BASIC)
 	if err != nil {
 		return nil, err
@@ -47,7 +42,7 @@ func (p *page) askRetryFrom() (any, error) {
 		if i < 0 {
 			return status.Errorf(codes.NotFound, "the task has no step %q; choose one on its page", short(d.From, 128))
 		}
-		resp, err := p.readPlan(d, d.KeepFailures)
+		resp, err := p.readPlan(d)
 		if err != nil {
 			return err
 		}
@@ -63,9 +58,9 @@ func (p *page) askRetryFrom() (any, error) {
 	})
 }
 
-func (p *page) readPlan(d *retryFromData, keepFailures bool) (*pb.RetryTaskResponse, error) {
+func (p *page) readPlan(d *retryFromData) (*pb.RetryTaskResponse, error) {
 	resp, err := p.api.tasks.RepairTask(p.r.Context(), &pb.RepairTaskRequest{
-		Retry: &pb.RetryTaskRequest{TaskId: d.ID, FromName: d.From}, DryRun: true, KeepFailures: keepFailures,
+		Retry: &pb.RetryTaskRequest{TaskId: d.ID, FromName: d.From}, DryRun: true,
 	})
 	return resp.GetRetry(), err
 }
@@ -88,14 +83,6 @@ func (p *page) showPlan(d *retryFromData, resp *pb.RetryTaskResponse) {
 	d.Incomplete, d.Interrupted = plan.GetIncomplete(), plan.GetInterrupted()
 	if ancestors := resp.GetRetriedAncestors(); len(ancestors) > 0 {
 		d.Ancestor = ancestors[len(ancestors)-1]
-	}
-	if d.KeepFailures || len(plan.GetForgottenFailures()) == 0 {
-		return
-	}
-	// Ask for the plan again with keep_failures, to show what that option would change. After an error, the page
-	// only lacks that hint.
-	if keeping, err := p.readPlan(d, true); err == nil {
-		d.Spared = clean(p.someNames(except(plan.GetForgottenFailures(), keeping.GetPlan().GetForgottenFailures())))
 	}
 }
 

@@ -67,10 +67,6 @@ var runWords = map[string]text{
 	"ForgottenFailures": {"Kept failures that are forgotten", "Fallos conservados que se olvidan"},
 	"StayFailed":        {"Stay failed", "Siguen fallidos"},
 	"BlockedChildren":   {"Need a retry of their own", "Necesitan su propio reintento"},
-	"KeepTheseFailures": {"Keep these failures", "Conservar estos fallos"},
-	"FallbackMayHaveRun": {
-		"A fallback may already have done the work of:", "Una alternativa puede haber hecho ya el trabajo de:",
-	},
 	"StepInterrupted": {
 		"A step may have been interrupted, and gets a new key too.",
 		"Un paso puede haberse interrumpido, y también recibe una clave nueva.",

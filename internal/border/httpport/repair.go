@@ -8,13 +8,13 @@ import (
 	pb "reparto/gen/reparto/v1"
 )
 
-// repairRoute is a retry with the options dry_run and keep_failures.
+// repairRoute is a retry with the option dry_run.
 const repairRoute = "POST /v1/tasks/{id}/repair"
 
-var dryRunParameter, keepFailuresParameter = flagParameter("dry_run"), flagParameter("keep_failures")
+var dryRunParameter = flagParameter("dry_run")
 
 var repairNames = names{
-	query:     slices.Concat(retryNames.query, []string{dryRunParameter.name, keepFailuresParameter.name}),
+	query:     slices.Concat(retryNames.query, []string{dryRunParameter.name, "keep_failures"}), // each retry keeps them
 	misplaced: retryNames.misplaced,
 }
 
@@ -44,8 +44,7 @@ func readFlag(flag option[bool], to *bool, r *http.Request) error {
 
 func (b *Border) repairTask(w http.ResponseWriter, r *http.Request) error {
 	req := &pb.RepairTaskRequest{Retry: &pb.RetryTaskRequest{}}
-	err := cmp.Or(readRetry(req.GetRetry(), r),
-		readFlag(dryRunParameter, &req.DryRun, r), readFlag(keepFailuresParameter, &req.KeepFailures, r))
+	err := cmp.Or(readRetry(req.GetRetry(), r), readFlag(dryRunParameter, &req.DryRun, r))
 	if err != nil {
 		return err
 	}

@@ -238,8 +238,7 @@ var retryNames = names{
 	query: []string{
 		dependentsParameter.name, "from_name", "repeat_steps", repeatFailedParameter.name, dropSignalParameter.name,
 	},
-	misplaced: []string{"from", "from_step", "repeat", "repeat_step", keepFailuresParameter.name},
-	instead:   "; for keep_failures, use /repair",
+	misplaced: []string{"from", "from_step", "repeat", "repeat_step"},
 }
 
 func readRetry(req *pb.RetryTaskRequest, r *http.Request) error {

@@ -19,8 +19,8 @@ import (
 func addRepeatFlags(cmd *cobra.Command) *client.Repeat {
 	repeat, flags := &client.Repeat{}, cmd.Flags()
 	flags.StringArrayVar(&repeat.Steps, "repeat", nil,
-		"call the failed step `NAME` again, although the handler has caught its error; may be repeated")
-	flags.BoolVar(&repeat.All, "repeat-failed", false, "as --repeat, for all failed steps")
+		"run the failed step or child `NAME` again, although the handler has caught its error; may be repeated")
+	flags.BoolVar(&repeat.All, "repeat-failed", false, "as --repeat, for all failed steps, but no child")
 	withoutVariables(flags, "repeat", "repeat-failed")
 	cmd.Args = cobra.MatchAll(func(*cobra.Command, []string) error {
 		switch {

@@ -20,8 +20,6 @@ func checkFrom(cmd *cobra.Command, _ []string) error {
 	switch {
 	case !from.Changed && cmd.Flags().Lookup("drop-signal").Value.String() == "true":
 		return cli.Usagef("--drop-signal needs --from: name the receive that has taken the signal")
-	case !from.Changed && cmd.Flags().Lookup("keep-failures").Value.String() == "true":
-		return cli.Usagef("--keep-failures needs --from: a retry without a name keeps the failures anyway")
 	case !from.Changed:
 		return nil
 	case from.Value.String() == "":

@@ -34,14 +34,13 @@ func TestAdvice_OnePayoutHasFailed_PaysEachOnce(t *testing.T) {
 		}
 		return nil, errors.Join(err, p.do(ctx, "report"))
 	})
-	const advice = `--from report" \(repeats what has succeeded: report; forgets kept failures: pay/0;`
+	const advice = `--repeat pay/0" \(forgets kept failures: pay/0\)`
 	b.advised(t, advice, "explain", "t")
-	b.advised(t, advice, "retry", "t", "--repeat", "pay/0")
 	command := b.advised(t, advice, "retry", "t")[0]
 	b.want(t, cli.Failed, `.*`, "wait", "t")
 	b.want(t, cli.OK, `.*`, command...)
 	b.want(t, cli.OK, `\n`, "wait", "t")
-	p.want(t, "ann, bo, report, report")
+	p.want(t, "ann, bo, report")
 }
 
 func TestAdvice_CleanUpAndFallback_AsksOneBank(t *testing.T) {
@@ -53,9 +52,9 @@ func TestAdvice_CleanUpAndFallback_AsksOneBank(t *testing.T) {
 		}
 		return nil, err
 	})
-	b.want(t, cli.Usage, `.*needs --from.*`, "retry", "t", "--keep-failures")
-	b.want(t, cli.OK, `t is still FAILED.*forgets kept failures: first\n.*`, "retry", "t", "--from=second", "--dry-run")
+	b.want(t, cli.OK, `t is still FAILED.*keeps the failures of: first\n.*`, "retry", "t", "--from=second", "--dry-run")
 	b.want(t, cli.OK, `.*"repeated": ?\[\s*"reserve".*`, "retry", "t", "--from=reserve", "--dry-run", "--output=json")
+	b.want(t, cli.OK, `.*keeps the failures of: first\n.*`, "retry", "t", "--from=second", "--keep-failures", "--dry-run")
 	t.Setenv("REPARTO_DRY_RUN", "yes")
 	b.want(t, cli.OK, `t is still FAILED.*`, "retry", "t", "--from=second")
 	t.Setenv("REPARTO_DRY_RUN", "no")

@@ -30,7 +30,7 @@ var cleanUpRows = []Row{
 	},
 	{
 		"clean-up/repair",
-		"A retry with `dry_run` or `keep_failures` is a RepairTask.",
+		"A retry with `dry_run` is a RepairTask.",
 		may | announced, retryIsARepair,
 	},
 }
@@ -86,15 +86,12 @@ func (s services) RetryTask(ctx context.Context, q *pb.RetryTaskRequest) (*pb.Re
 
 func retryIsARepair(x *scene) {
 	x.connect()
-	for _, dry := range []bool{true, false} {
-		c := x.call("retry", "a", script.Call{From: "charge", DryRun: dry, KeepFailures: !dry})
-		repair := next(x, "RepairTask", &x.balancer.repairs)
-		q := repair.request
-		equal(x, "the name", q.GetRetry().GetFromName(), "charge")
-		equal(x, "dry_run and keep_failures", []bool{q.GetDryRun(), q.GetKeepFailures()}, []bool{dry, !dry})
-		repair.end(x.refusal(codes.FailedPrecondition, reason.StepNotFound))
-		x.refused(c, codes.FailedPrecondition, reason.StepNotFound)
-	}
+	c := x.call("retry", "a", script.Call{From: "charge", DryRun: true})
+	repair := next(x, "RepairTask", &x.balancer.repairs)
+	equal(x, "the name", repair.request.GetRetry().GetFromName(), "charge")
+	equal(x, "dry_run", repair.request.GetDryRun(), true)
+	repair.end(x.refusal(codes.FailedPrecondition, reason.StepNotFound))
+	x.refused(c, codes.FailedPrecondition, reason.StepNotFound)
 }
 
 func (s services) RepairTask(ctx context.Context, q *pb.RepairTaskRequest) (*pb.RepairTaskResponse, error) {

@@ -24,7 +24,7 @@ import (
 //
 //  1. A handler saves the step "reserve", and catches the failure of the step "bank". It then registers the clean-up
 //     "undo" (a compensating task), and saves the steps "invoice" and "ship". Later the run fails.
-//  2. An operator retries the run from "undo", with KeepFailures. Only "reserve" stays saved. A worker would now find
+//  2. An operator retries the run from "undo". Only "reserve" stays saved. A worker would now find
 //     no call after "bank" and drop that failure, so the handler would call the bank again.
 //  3. cutJournal therefore adds "undo" to the list. The TypeScript SDK skips clean-ups, and takes "invoice" for the
 //     next call, so cutJournal adds that name too. It does not need "ship".
@@ -84,9 +84,9 @@ func (h *History) cutJournal(o Retry, keep int) journalCut {
 	steps := h.Saves.Steps
 	kept := slices.DeleteFunc(slices.Clone(h.Failed), func(f FailedStep) bool { return !f.Kept })
 	removesNothing := keep == len(steps) && !h.Saves.hasTimeoutOf(o.From)
-	if o.KeepFailures && removesNothing || !h.HasSaves {
+	if removesNothing || !h.HasSaves {
 		c.skipped = true
-		if o.KeepFailures && h.keepsFailureOf(o.From) {
+		if h.keepsFailureOf(o.From) {
 			c.forgets[o.From], c.repeats = true, []string{o.From}
 		}
 		return c
@@ -94,16 +94,16 @@ func (h *History) cutJournal(o Retry, keep int) journalCut {
 	order := orderOf(steps[:keep])
 	// A worker keeps a recorded failure only if it gets the name of the step that followed. needsNext is true if the
 	// retry removes that step for a failure that must stay, so the name must be added to c.anchors. The loop below
-	// looks for such a failure, but it sees only those in the balancer's own list. If that list is incomplete and the
-	// user wants to keep all failures, assume that there is such a failure.
-	needsNext := o.KeepFailures && !h.Run().ListsAllFailures()
+	// looks for such a failure, but it sees only those in the balancer's own list. If that list is incomplete,
+	// assume that there is such a failure.
+	needsNext := !h.Run().ListsAllFailures()
 	firstForgotten := ""
 	for _, f := range kept {
 		followed := f.Names < order.end
 		switch {
 		case f.Names > keep:
 			c.forgets[f.Name] = true
-		case followed || o.KeepFailures && f.Name != o.From:
+		case followed || f.Name != o.From:
 			first, universal := order.callsAfter(&f)
 			c.forgets[f.Name] = !c.reveal(h.Saves, first) || !c.reveal(h.Saves, universal)
 			needsNext = needsNext || universal < 0
@@ -251,17 +251,15 @@ func (h *History) keepsFailureOf(name string) bool {
 // journal (the workflow's replay log). The caller must already have set run.Names to the number of steps that the retry
 // keeps. The caller must also store the returned notes, which mark the same failures as dropped in the balancer's own
 // list (FailureLog).
-func (c *journalCut) applyTo(run *Run, o Retry) []Note {
+func (c *journalCut) applyTo(run *Run) []Note {
 	if !c.skipped && run.Journal.Records > 0 {
 		run.Anchors = Anchors{}
 		if len(c.anchors) > 0 {
 			run.Anchors = Anchors{strings.Join(slices.Sorted(maps.Keys(c.anchors)), "\n"), run.Journal.Attempt}
 		}
 		// Outdated asks the next worker to shorten the run journal. Anchors asks for the same, but also says which
-		// failures must stay. A balancer of an older release may take the task over, and knows only Outdated, so its
-		// worker would drop those failures too. Therefore set only Anchors if the user has asked to keep failures. The
-		// older balancer then drops none.
-		run.Journal.Outdated = !o.KeepFailures || len(c.anchors) == 0
+		// failures must stay.
+		run.Journal.Outdated = len(c.anchors) == 0
 	}
 	forgotten := slices.DeleteFunc(slices.Sorted(maps.Keys(c.forgets)), func(name string) bool { return !c.forgets[name] })
 	return slices.Concat(run.Failures.addRepeatsAfter(run.Names+1), run.Failures.AddRepeats(forgotten))

@@ -33,11 +33,8 @@ func afterFailure(calls []string) *History {
 func TestPlan_CleanUpsOrCheckpointsFollowAFailure_TheNextStepIsAnAnchor(t *testing.T) {
 	for _, between := range []string{"undo1", "mark1", "undo1 undo2", "undo1 mark1 undo2", "mark1 undo1 mark2"} {
 		calls := strings.Fields(between + " step1 step2")
-		for i, from := range calls {
-			// A retry that starts directly after the failed step (i == 0) would run that step again, unless
-			// KeepFailures is set. A retry that starts later keeps the failure anyway.
-			retry := Retry{From: from, KeepFailures: i == 0}
-			p, err := afterFailure(calls).Plan(retry)
+		for _, from := range calls {
+			p, err := afterFailure(calls).Plan(Retry{From: from})
 			if err != nil {
 				t.Fatalf("%v from %s: %v", calls, from, err)
 			}

@@ -10,10 +10,10 @@ import (
 // MaxRepeatSteps limits Repeat.Steps.
 const MaxRepeatSteps = 100
 
-// Repeat selects the failed steps that a retry calls again, although the handler has dealt with their errors.
+// Repeat selects the failures that a retry runs again, although the handler has dealt with their errors.
 type Repeat struct {
-	All   bool
-	Steps []string // valid names
+	All   bool     // all failed steps, but no child
+	Steps []string // valid names of steps or children. A worker gets only those of steps.
 }
 
 // IsZero reports whether r selects nothing.
@@ -58,17 +58,30 @@ func (t *Task) Repeats() bool {
 	return t.Durable.Run.Repeat.appliesTo(&t.Durable.Run.Journal)
 }
 
-// checkRepeat returns a *StepError for a name that is known to be of no failed step. The retry keeps so many names.
+// hasUnsuccessfulChild reports whether name is that of a child for which the task has recorded no success.
+func (h *History) hasUnsuccessfulChild(name string) bool {
+	at := indexOfStep(h.Saves.Steps, name)
+	return at >= 0 && h.Saves.Steps[at].Kind == ChildStep && h.Saves.Outcomes[at].State != Succeeded
+}
+
+// checkRepeat returns a *StepError for a name that is known to be of no failed step or child. The retry keeps so many
+// names.
 func (h *History) checkRepeat(names []string, keep int) error {
 	var known []string
 	for i := range h.Failed {
 		known = append(known, h.Failed[i].Name)
+	}
+	for _, step := range h.Saves.Steps {
+		if step.StaysFailed(len(h.Saves.Steps)) {
+			known = append(known, step.Name)
+		}
 	}
 	if last := h.FailedIn(); last != "" && !slices.Contains(known, last) {
 		known = append(known, last)
 	}
 	for _, name := range names {
 		switch saved := indexOfStep(h.Saves.Steps[:keep], name); {
+		case h.hasUnsuccessfulChild(name):
 		case saved >= 0:
 			return h.errSaved(saved)
 		case slices.Contains(known, name) || !h.Run().ListsAllFailures():

@@ -30,7 +30,6 @@ func (o Retry) flags() (flags []string) {
 	}
 	add(o.From != "", "--from", o.From)
 	add(o.DropSignal, "--drop-signal")
-	add(o.KeepFailures, "--keep-failures")
 	add(o.Repeat.All, "--repeat-failed")
 	for _, name := range o.Repeat.Steps {
 		flags = append(flags, "--repeat", name)
@@ -118,21 +117,7 @@ func (h *History) caveats(o Retry, p *RetryPlan, mostNames int) string {
 	return " (" + strings.Join(parts, "; ") + ")"
 }
 
-// sparing returns o with KeepFailures, unless the retry is known to keep no failure anyway.
-func (h *History) sparing(o Retry) Retry {
-	if h.withImplied(o).KeepFailures {
-		return o
-	}
-	keeping := o
-	keeping.KeepFailures = true
-	p := h.effects(keeping)
-	if len(p.KeptFailures)+len(p.KeptChildren) > 0 || !h.Run().ListsAllFailures() {
-		return keeping
-	}
-	return o
-}
-
-// resumption returns the retry that lets the task continue and repeats the least work. It also repeats the failed steps
+// resumption returns the retry that lets the task continue and repeats the least work. It also repeats the failures
 // that repeat selects.
 func (h *History) resumption(repeat Repeat) Retry {
 	o, steps := Retry{Repeat: repeat}, h.Saves.Steps
@@ -150,28 +135,32 @@ func (h *History) resumption(repeat Repeat) Retry {
 	case h.keepsFailureOf(o.From) && repeat.IsZero():
 		o.Repeat.Steps = []string{o.From}
 	}
-	return h.unblocked(h.sparing(o))
+	return h.unblocked(o)
 }
 
-// restartOfKeptChild returns the retry that runs a failed child again, after the handler has gone on without it. Where
-// possible, the retry forgets only what the handler has saved since that failure.
+// restartOfKeptChild returns the retry that runs a failed child again, after the handler has gone on without it.
 func (h *History) restartOfKeptChild(index int) Retry {
-	steps := h.Saves.Steps
+	name := h.Saves.Steps[index].Name
 	var alone RetryPlan
 	alone.continueChild(h, index, "")
-	if alone.blocked != nil && alone.blocked.ParentID() != h.ID { // the child would fail again, and be kept again
-		return h.unblocked(h.sparing(Retry{From: steps[index].Name}))
+	// A child that a descendant blocks would fail again, and be kept again. To replace the last name repeats no other.
+	isLast := index == len(h.Saves.Steps)-1
+	if alone.blocked != nil && (alone.blocked.ParentID() != h.ID || isLast) {
+		return h.unblocked(Retry{From: name})
 	}
-	return h.unblocked(Retry{From: steps[min(int(steps[index].Seen), len(steps)-1)].Name})
+	return h.resumption(Repeat{Steps: []string{name}})
 }
 
 // unblocked returns o, unless a child would block that retry of a task with clean-ups. Such a child can't be repaired
 // on its own, so unblocked then returns a retry from the child's name.
 func (h *History) unblocked(o Retry) Retry {
-	if p := h.effects(o); p.blocked != nil && h.Run().CleanUps > 0 {
-		return h.sparing(Retry{From: h.Saves.Steps[p.blockedAt].Name, Repeat: o.Repeat})
+	p := h.effects(o)
+	if p.blocked == nil || h.Run().CleanUps == 0 {
+		return o
 	}
-	return o
+	from, repeat := h.Saves.Steps[p.blockedAt].Name, o.Repeat
+	repeat.Steps = slices.DeleteFunc(slices.Clone(repeat.Steps), func(name string) bool { return name == from })
+	return Retry{From: from, Repeat: repeat}
 }
 
 // AdviseResumption returns purpose, and the commands that continue the task.
@@ -187,7 +176,7 @@ func (h *History) continuations(purpose string, repeat Repeat) []choice {
 	if len(undone) == 0 {
 		return []choice{{purpose, least}}
 	}
-	all := h.unblocked(h.sparing(Retry{From: undone[0], Repeat: least.Repeat}))
+	all := h.unblocked(Retry{From: undone[0], Repeat: least.Repeat})
 	return []choice{
 		{purpose, least},
 		{"but if a step was undone, you need to repeat all that followed the first clean-up, so use", all},
@@ -196,7 +185,7 @@ func (h *History) continuations(purpose string, repeat Repeat) []choice {
 
 // AdviseDrop returns purpose, and the command that deletes the signal that a receive has taken.
 func (h *History) AdviseDrop(purpose, receive string) string {
-	return h.offer("", choice{purpose, h.sparing(Retry{From: receive, DropSignal: true})})
+	return h.offer("", choice{purpose, Retry{From: receive, DropSignal: true}})
 }
 
 // MayNeedRollback reports whether the task has failed as it does if its code does not fit what it has saved. Its kept
@@ -227,13 +216,8 @@ func (h *History) Advice() (sentences []string) {
 		sentences = append(sentences, h.offer("", choice{purpose, h.resumption(Repeat{Steps: []string{name}})})+".")
 	}
 	if at := indexOfStep(steps, h.culpritAmong(p.KeptChildren)); at >= 0 {
-		// Until the handler has saved a step after the failure, a retry from any name would repeat a sibling of the
-		// child. The task needs a plain retry first.
-		hasName := int(steps[at].Seen) < len(steps) || at == len(steps)-1
-		if hasName || steps[at].Name == h.FailedIn() {
-			purpose := conditionsOfRepeat(steps[at].Name) + ", run that child again with"
-			sentences = append(sentences, h.offer("", choice{purpose, h.restartOfKeptChild(at)})+".")
-		}
+		purpose := conditionsOfRepeat(steps[at].Name) + ", run that child again with"
+		sentences = append(sentences, h.offer("", choice{purpose, h.restartOfKeptChild(at)})+".")
 	}
 	if p.blocked != nil && p.blocked.Saves != nil && h.Run().CleanUps == 0 {
 		purpose := "The child " + p.BlockedChildren[0] + " has clean-ups, so only its own retry continues it:"
@@ -273,26 +257,20 @@ func (h *History) errNotSaved(f *FailedStep) error {
 	repeat := Repeat{Steps: []string{f.Name}}
 	choices := []choice{{"to call it again, use", h.resumption(repeat)}}
 	if f.Names >= 0 && f.Names < len(h.Saves.Steps) {
-		all := h.sparing(Retry{From: h.Saves.Steps[f.Names].Name, Repeat: repeat})
+		all := Retry{From: h.Saves.Steps[f.Names].Name, Repeat: repeat}
 		choices = append(choices, choice{"to also forget what the task has saved since, use", all})
 	}
 	introduction := fmt.Sprintf("step %q has failed, so nothing is saved under its name: ", f.Name)
 	return &StepError{reason.StepNotFound, h.offer(introduction, choices...)}
 }
 
-// errSaved refuses a --repeat of a name that is saved, and so is no failed step. index is its place among the steps.
+// errSaved refuses a --repeat of a name that is saved, and is no failed child. index is its place among the steps.
 func (h *History) errSaved(index int) error {
 	step := &h.Saves.Steps[index]
 	all := Retry{From: step.Name}
 	if h.keepsFailureOf(h.FailedIn()) { // the task would end with it again
 		all.Repeat.Steps = []string{h.FailedIn()}
 	}
-	c := choice{"to repeat it and all that followed, use", h.sparing(all)}
-	switch _, succeeded := h.child(index); {
-	case step.StaysFailed(len(h.Saves.Steps)):
-		c = choice{"to run that child again, use", h.restartOfKeptChild(index)}
-	case step.Kind == ChildStep && !succeeded:
-		c = choice{"to run that child again, use", h.resumption(Repeat{})}
-	}
+	c := choice{"to repeat it and all that followed, use", all}
 	return &StepError{reason.StepNotFound, h.offer(fmt.Sprintf("%q is saved, so it is no failed step: ", step.Name), c)}
 }

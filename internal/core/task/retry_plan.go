@@ -6,11 +6,9 @@ import "slices"
 // all its saved steps and recorded failures.
 type Retry struct {
 	// From names the step, child task or wait at which the workflow starts again. The retry discards its saved result
-	// and everything saved after it, so the handler runs those parts again; see Rewind.
+	// and everything saved after it, so the handler runs those parts again; see Rewind. The failures that
+	// the handler has dealt with before From stay, unless Repeat names them.
 	From string
-	// KeepFailures prevents the retry from repeating failed steps before `From` whose errors the handler has caught. By
-	// default, such a step runs again if it came directly before `From`, with nothing saved in between.
-	KeepFailures bool
 	// DropSignal applies if the retry starts at a step that has received a signal. It deletes that signal, so that the
 	// step does not receive it again.
 	DropSignal bool
@@ -85,7 +83,6 @@ func (h *History) Plan(o Retry) (*RetryPlan, error) {
 	if err := h.checkFrom(o.From); err != nil {
 		return nil, err
 	}
-	o = h.withImplied(o)
 	p := h.effects(o)
 	if err := h.checkRepeat(o.Repeat.Steps, p.keep); err != nil {
 		return nil, err
@@ -99,22 +96,14 @@ func (h *History) Plan(o Retry) (*RetryPlan, error) {
 			return nil, err
 		}
 	}
-	o.Repeat.Steps = slices.Concat(o.Repeat.Steps, p.cut.repeats)
+	steps := slices.DeleteFunc(slices.Clone(o.Repeat.Steps), h.hasUnsuccessfulChild)
+	o.Repeat.Steps = slices.Concat(steps, p.cut.repeats)
 	return p, p.Rewind.AddRepeat(o.Repeat)
-}
-
-// withImplied returns the options with KeepFailures turned on if the retry resumes after the last saved step (FromEnd).
-func (h *History) withImplied(o Retry) Retry {
-	if o.From == FromEnd && indexOfStep(h.Saves.Steps, FromEnd) < 0 {
-		o.KeepFailures = true
-	}
-	return o
 }
 
 // effects computes which steps and child tasks a retry would repeat or keep. It does not validate the options, and
 // leaves the plan's field Rewind unset.
 func (h *History) effects(o Retry) *RetryPlan {
-	o = h.withImplied(o)
 	steps := h.Saves.Steps
 	p := &RetryPlan{keep: h.Saves.namesBefore(o.From), Incomplete: !h.Run().ListsAllFailures()}
 	if o.From != "" {

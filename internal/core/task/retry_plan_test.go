@@ -51,14 +51,14 @@ func TestAdvice_MisfitBesideAKeptChild_RestartsNoChild(t *testing.T) {
 		h.Task = Task{ID: "order", HasSaves: true, Durable: &Durable{}}
 		h.Outcome.Failure = &Failure{Reason: reason}
 		advice := strings.Join(h.Advice(), " ")
-		if !strings.Contains(advice, "roll") || strings.Contains(advice, "--from") != restarts {
+		if !strings.Contains(advice, "roll") || strings.Contains(advice, "--repeat card") != restarts {
 			t.Errorf("after %s, got %q", reason, advice)
 		}
 	}
 }
 
-func TestPlan_KeepFailures_AnOlderBalancerForgetsNone(t *testing.T) {
-	p, err := longHistory(7, "s").Plan(Retry{From: "s5", KeepFailures: true})
+func TestPlan_FromTheStepAfterAFailure_ThatStepIsAnAnchor(t *testing.T) {
+	p, err := longHistory(7, "s").Plan(Retry{From: "s5"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -90,7 +90,7 @@ func BenchmarkPlan(b *testing.B) {
 		h := longHistory(names, "s")
 		b.Run(fmt.Sprint(names), func(b *testing.B) {
 			for b.Loop() {
-				_, _ = h.Plan(Retry{From: fmt.Sprint("s", names/2), KeepFailures: true})
+				_, _ = h.Plan(Retry{From: fmt.Sprint("s", names/2)})
 			}
 		})
 	}

@@ -76,7 +76,7 @@ func TestPlan_OlderWorkersStepRanDuringKeptFailure_IsIncomplete(t *testing.T) {
 		run := failedTree()["a1"]
 		run.Saves.Steps = []Step{{Name: "label", Kind: PlainStep, Ended: failed.Add(2 * time.Second), Took: took}}
 		run.Failed = []FailedStep{{StepFailure: StepFailure{Name: "bank"}, Reported: failed, Kept: true}}
-		if p, err := run.Plan(Retry{From: "label", KeepFailures: true}); err != nil || p.Incomplete != want {
+		if p, err := run.Plan(Retry{From: "label"}); err != nil || p.Incomplete != want {
 			t.Errorf("the label took %v: got %+v, %v", took, p, err)
 		}
 	}

@@ -1,6 +1,7 @@
 package task
 
 import (
+	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -58,13 +59,14 @@ func (s *Saves) CleanUpIDs() (ids []string) {
 func (h *History) rewind(o Retry, p *RetryPlan) *Rewind {
 	w, saves, keep := &Rewind{Run: h.Run()}, h.Saves, p.keep
 	if o.From == "" {
+		h.freeChildren(w, o)
 		return w
 	}
 	if !h.Limits.NoRepeats {
 		w.Run.Rewinds++
 	}
 	if !h.HasSaves { // the name is that of the failed step, and only the KeySeed changes
-		w.Notes = p.cut.applyTo(&w.Run, o)
+		w.Notes = p.cut.applyTo(&w.Run)
 		return w
 	}
 	w.Saves = &Saves{
@@ -85,7 +87,7 @@ func (h *History) rewind(o Retry, p *RetryPlan) *Rewind {
 	}
 	w.Notes = append(w.Notes, WaitsNote(nil)) // it may name forgotten children
 	w.Run.Names = keep
-	w.Notes = append(w.Notes, p.cut.applyTo(&w.Run, o)...)
+	w.Notes = append(w.Notes, p.cut.applyTo(&w.Run)...)
 	w.Run.Inbox.Unread = 0
 	for _, taker := range w.Saves.Takers() {
 		if taker < 0 {
@@ -93,6 +95,21 @@ func (h *History) rewind(o Retry, p *RetryPlan) *Rewind {
 		}
 	}
 	return w
+}
+
+// freeChildren makes a retry that forgets no name run the failed children again that o.Repeat names.
+func (h *History) freeChildren(w *Rewind, o Retry) {
+	if !slices.ContainsFunc(o.Repeat.Steps, h.hasUnsuccessfulChild) {
+		return
+	}
+	saves := h.Saves
+	w.Saves = &Saves{
+		Steps: slices.Clone(saves.Steps), Signals: saves.Signals, Deleted: saves.Deleted, Outcomes: map[int]Input{},
+	}
+	maps.Copy(w.Saves.Outcomes, saves.Outcomes)
+	for i := range saves.Steps {
+		w.rewindChild(i, len(saves.Steps), o)
+	}
 }
 
 // namesBefore returns how many names a retry from this one keeps: all, unless it is saved.
@@ -146,22 +163,34 @@ func (w *Rewind) keep(saves *Saves, index int, forgotten forgottenNames, o Retry
 	if in, ended := saves.Outcomes[index]; ended {
 		w.Saves.Outcomes[index] = in
 	}
-	kept := len(w.Saves.Steps)
 	switch step := &w.Saves.Steps[index]; {
 	case step.Kind == CleanUp, // it has run, and the next end needs another
 		step.Kind == Sleep && forgotten.hasTimeout(step.Name):
 		step.Restart = true
 		w.Notes = append(w.Notes, step.Note(index))
-	case int(step.Seen) >= kept:
-		*step = o.rewound(*step, kept, len(saves.Steps))
+	default:
+		w.rewindChild(index, len(saves.Steps), o)
+	}
+}
+
+// rewindChild applies Retry.rewound to a name that the task keeps. names is how many the task had before.
+func (w *Rewind) rewindChild(index, names int, o Retry) {
+	step := &w.Saves.Steps[index]
+	after := o.rewound(*step, len(w.Saves.Steps), names)
+	if after.Seen != step.Seen || after.Handled != step.Handled {
+		*step = after
 		w.Notes = append(w.Notes, step.Note(index))
 	}
 }
 
-// rewound returns a child as it is once the task has only the first of its names.
+// rewound returns a child as it is after the retry, when the task has only the first of its names.
 func (o Retry) rewound(child Step, kept, names int) Step {
-	if int(child.Seen) >= kept && kept < names { // what has followed the child's failure is forgotten
-		child.Handled = o.KeepFailures && child.StaysFailed(names)
+	switch {
+	case child.Seen == 0:
+	case slices.Contains(o.Repeat.Steps, child.Name):
+		child.Seen, child.Handled = 0, false
+	case int(child.Seen) >= kept && kept < names: // what has followed the child's failure is forgotten
+		child.Handled = child.StaysFailed(names)
 		child.Seen = int32(kept)
 	}
 	return child

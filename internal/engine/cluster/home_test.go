@@ -486,7 +486,7 @@ func TestHome_RepairAtAnotherBalancer_QueuesItThere(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, dry := range []bool{true, false} {
-			opt := dispatch.RetryOptions{Retry: task.Retry{KeepFailures: true}, UnlessOutdated: true, DryRun: dry}
+			opt := dispatch.RetryOptions{Retry: task.Retry{From: task.FromEnd}, UnlessOutdated: true, DryRun: dry}
 			if r, err := other.RetryTask(t.Context(), "t", opt); err != nil || r.State.Terminal() != dry {
 				t.Errorf("with DryRun %t: %+v, %v", dry, r, err)
 			}

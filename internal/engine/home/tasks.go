@@ -17,7 +17,7 @@ func (r *Router) RetryTask(ctx context.Context, id string, opt dispatch.RetryOpt
 	q := request{
 		Retry: id, UnlessOutdated: opt.UnlessOutdated, From: opt.From, Delay: opt.Delay,
 		RepeatFailed: opt.Repeat.All, RepeatSteps: opt.Repeat.Steps, DropSignal: opt.DropSignal,
-		KeepFailures: opt.KeepFailures, NoRepeats: opt.Limits.NoRepeats, NoUndone: opt.Limits.NoUndone,
+		KeepFailures: opt.From != "", NoRepeats: opt.Limits.NoRepeats, NoUndone: opt.Limits.NoUndone,
 	}
 	t, err := r.retryHere(ctx, q) // before the time limit begins, since it may read a large run
 	limited, cancel := context.WithTimeout(ctx, r.opt.AnswerLimit)
@@ -41,7 +41,7 @@ func (r *Router) retryHere(ctx context.Context, q request) (*task.Record, error)
 		UnlessOutdated: q.UnlessOutdated, Delay: q.Delay,
 		Limits: task.RetryLimits{NoRepeats: q.NoRepeats, NoUndone: q.NoUndone},
 		Retry: task.Retry{
-			From: q.From, KeepFailures: q.KeepFailures, DropSignal: q.DropSignal,
+			From: q.From, DropSignal: q.DropSignal,
 			Repeat: task.Repeat{All: q.RepeatFailed, Steps: q.RepeatSteps},
 		},
 	})

@@ -203,7 +203,7 @@ func (w *world) retryFromAName(ctx context.Context, s *story, d dice) (client.Ta
 	at := d.IntN(len(info.Steps))
 	from := info.Steps[at].Name
 	w.history.locked(func() { s.rewinds = append(s.rewinds, rewind{w.history.now(), from, info.Steps[:at]}) })
-	info, left, err := w.retryWith(ctx, s, client.RetryOptions{From: from, KeepFailures: at%2 == 1})
+	info, left, err := w.retryWith(ctx, s, client.RetryOptions{From: from})
 	w.history.locked(func() { w.history.counts["retry from a name: "+reasonOf(err)]++ })
 	return info, left, err
 }

@@ -202,7 +202,7 @@ async def perform(client: reparto.Client, op: Op) -> Op:
         await client.send(op["id"], op["signal"], op.get("payload"), id=op.get("signal_id", ""))
         return {}
     if op["op"] == "retry":
-        repeats = options(op, "repeat", "repeat_failed", "drop_signal", "keep_failures", "dry_run")
+        repeats = options(op, "repeat", "repeat_failed", "drop_signal", "dry_run")
         await client.retry(op["id"], from_name=op.get("from"), **repeats)
         return {}
     if op["op"] == "reschedule":

@@ -164,10 +164,10 @@ async def test_plan_says_whether_the_step_before_a_fallback_runs_again(runs, fal
 
     await error_of(runs.run(main))
     banks.mended, banks.calls = True, []
-    plan = await repaired(runs, from_name="second", keep_failures=keeps)
+    plan = await repaired(runs, from_name="second", repeat=[] if keeps else ["first"])
     assert plan.repeated == (() if fallback in ("fails", "pauses") else ("second",))
     assert "reserve" in plan.maybe_undone
-    if keeps or fallback in ("clean-up", "checkpoint"):
+    if keeps:
         assert (plan.kept_failures, plan.forgotten_failures) == (("first",), ())
         assert banks.calls == (["ship"] if fallback == "child" else ["second", "ship"])
     else:
@@ -175,7 +175,8 @@ async def test_plan_says_whether_the_step_before_a_fallback_runs_again(runs, fal
 
 
 @pytest.mark.parametrize("keeps", [True, False])
-async def test_plan_says_whether_a_reported_child_runs_again(runs, keeps):
+@pytest.mark.parametrize("start", ["report", None])
+async def test_plan_says_whether_a_reported_child_runs_again(runs, keeps, start):
     banks = Banks()
     runs.worker.task("pay")(lambda: banks.call("pay"))
 
@@ -188,7 +189,7 @@ async def test_plan_says_whether_a_reported_child_runs_again(runs, keeps):
 
     await error_of(runs.run(main))
     banks.mended, banks.calls = True, []
-    plan = await repaired(runs, from_name="report", keep_failures=keeps)
+    plan = await repaired(runs, from_name=start, repeat=[] if keeps else ["pay"])
     assert (plan.kept_children if keeps else plan.forgotten_failures) == ("pay",)
     assert banks.calls == (["ship"] if keeps else ["pay", "ship"])
 

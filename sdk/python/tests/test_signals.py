@@ -194,7 +194,7 @@ async def test_retry_from_a_name_keeps_earlier_decisions_and_repeats_the_rest(ru
     broken.clear()
     await runs.client.retry("main", from_name="reserve")
     assert await runs.result() == "home"
-    assert ran == ["gift", "reserve", "charge"]
+    assert ran == ["reserve", "charge"]
 
 
 @pytest.mark.parametrize("name", ["wait", "w" * 128], ids=["short", "long"])

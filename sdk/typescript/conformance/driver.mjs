@@ -294,7 +294,6 @@ const operations = {
         void (await client.retry(op.id, {
           fromName: op.from,
           dropSignal: op.drop_signal,
-          keepFailures: op.keep_failures,
           dryRun: op.dry_run,
           repeat: op.repeat,
           repeatFailed: op.repeat_failed,

@@ -133,7 +133,7 @@ describe.each(["balancer", "fake"])("with the %s", (kind) => {
     expect((await c.deleteTasks({ idPrefix: "main" })).changed).toBe(2);
   });
 
-  describe.each([true, false])("a retry with keepFailures: %s", (keepFailures) => {
+  describe.each([true, false])("a retry that names no failure: %s", (stays) => {
     test.each(["fails", "pauses", "step", "child", "clean-up", "checkpoint"])(
       "from a fallback: %s",
       async (fallback) => {
@@ -157,8 +157,7 @@ describe.each(["balancer", "fake"])("with the %s", (kind) => {
           },
           () => void banks.calls.push("second"),
         );
-        const plan = await repaired(c, banks, { fromName: "second", keepFailures });
-        const stays = keepFailures || ["clean-up", "checkpoint"].includes(fallback);
+        const plan = await repaired(c, banks, { fromName: "second", repeat: stays ? [] : ["first"] });
         expect(plan.repeated).toEqual(["fails", "pauses"].includes(fallback) ? [] : ["second"]);
         expect(plan.maybeUndone).toContain("reserve");
         expect(stays ? plan.keptFailures : plan.forgottenFailures).toEqual(["first"]);
@@ -166,7 +165,7 @@ describe.each(["balancer", "fake"])("with the %s", (kind) => {
       },
     );
 
-    test("from the report of a failed child", async () => {
+    test.each(["report", undefined])("from %s, after a failed child", async (fromName) => {
       const banks = new Banks();
       const main: RunHandler = async (_, { call, step }) => {
         await call("pay", "child", "").catch((error) => {
@@ -176,17 +175,18 @@ describe.each(["balancer", "fake"])("with the %s", (kind) => {
         await step("ship", () => banks.call("ship"));
       };
       const c = await start(main, () => banks.call("pay"));
-      const plan = await repaired(c, banks, { fromName: "report", keepFailures });
-      expect(keepFailures ? plan.keptChildren : plan.forgottenFailures).toEqual(["pay"]);
-      expect(banks.calls).toEqual(keepFailures ? ["ship"] : ["pay", "ship"]);
+      const plan = await repaired(c, banks, { fromName, repeat: stays ? [] : ["pay"] });
+      expect(stays ? plan.keptChildren : plan.forgottenFailures).toEqual(["pay"]);
+      expect(banks.calls).toEqual(stays ? ["ship"] : ["pay", "ship"]);
     });
   });
 
   // The journal has no record of a clean-up, so only the step after it can keep the failure.
   test.each([
+    { fromName: "refund" },
     { fromName: "refund", keepFailures: true },
-    { fromName: "release", keepFailures: false },
-    { fromName: "second", keepFailures: false },
+    { fromName: "release" },
+    { fromName: "second" },
   ])("two retries from $fromName keep a failure that clean-ups have followed", async (options) => {
     const banks = new Banks();
     const c = await start(async (_, { onAbort, step }) => {

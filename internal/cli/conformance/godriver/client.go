@@ -48,7 +48,7 @@ func (d *driver) call(ctx context.Context, op script.Op) {
 	case "retry":
 		repeat := &client.Repeat{All: op.RepeatFailed, Steps: op.Repeat}
 		o := client.RetryOptions{From: op.From, Repeat: repeat, DropSignal: op.DropSignal}
-		o.KeepFailures, o.DryRun = op.KeepFailures, op.DryRun
+		o.DryRun = op.DryRun
 		_, _, err = d.client.RetryTaskWith(ctx, op.ID, o)
 	case "chain":
 		tasks := slices.Repeat([]client.DurableTask{{Function: op.Function}}, op.Steps)

@@ -64,7 +64,6 @@ type Call struct {
 	Repeat       []string `json:"repeat,omitempty"`
 	RepeatFailed bool     `json:"repeat_failed,omitempty"`
 	DropSignal   bool     `json:"drop_signal,omitempty"`
-	KeepFailures bool     `json:"keep_failures,omitempty"`
 	DryRun       bool     `json:"dry_run,omitempty"`
 
 	// AfterPiece is what the loop of stream does after its first piece: "leave", "stall", or empty to go on.

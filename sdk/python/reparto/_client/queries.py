@@ -158,13 +158,13 @@ class _Queries(_Base):
                 may then have been retried before.
             from_name: The task forgets this step, sleep, receive or child and all that it has
                 saved later, and does that again.
-            repeat: The names of up to 100 failed steps that run again, although the handler has
-                dealt with their errors. `TaskInfo.failed_steps` has those that a retry keeps.
-            repeat_failed: Like `repeat`, for all such steps.
+            repeat: The names of up to 100 failed steps or children that run again, although the
+                handler has dealt with their errors. `TaskInfo.failed_steps` has the steps that a
+                retry keeps.
+            repeat_failed: Like `repeat`, for all such steps, but no child.
             drop_signal: Delete the signal that the receive `from_name` has taken, so that it
                 takes the next one.
-            keep_failures: Keep the handled failures before `from_name`. Without it, a retry from
-                a fallback also repeats the step or the child whose failure has led there.
+            keep_failures: Has no effect: the handled failures before `from_name` always stay.
             dry_run: Change nothing, and return the task as it is with `TaskInfo.plan`.
 
         Raises:
@@ -189,14 +189,8 @@ class _Queries(_Base):
             repeat_failed=is_on("repeat_failed", repeat_failed),
             drop_signal=is_on("drop_signal", drop_signal),
         )
-        repair = pb.RepairTaskRequest(
-            retry=request,
-            keep_failures=is_on("keep_failures", keep_failures),
-            dry_run=is_on("dry_run", dry_run),
-        )
-        if repair.keep_failures and not from_name:
-            raise ValueError("keep_failures needs from_name: a plain retry keeps them anyway")
-        if repair.keep_failures or repair.dry_run:
+        if is_on("dry_run", dry_run):
+            repair = pb.RepairTaskRequest(retry=request, dry_run=True)
             repaired = await call("TaskService/RepairTask", repair, pb.RepairTaskResponse)
             return retried_info_of(repaired.retry)
         return retried_info_of(await call("TaskService/RetryTask", request, pb.RetryTaskResponse))

@@ -73,7 +73,7 @@ class TaskService:
             if request.from_name or request.repeat_failed or request.repeat_steps:
                 ancestors = ended_ancestors(record)
             check_rewind(record, request)
-            plan = Plan(record, repair)
+            plan = Plan(record, request)
             effects = plan.effects
             if not repair.dry_run:
                 rewind(record, request, plan)

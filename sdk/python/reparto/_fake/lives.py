@@ -17,7 +17,7 @@ def begin_again(tasks: Tasks, record: Record, request: worker_pb2.BeginAgain) ->
     record.inbox.delete_taken(record.steps)
     record.saved_bytes = sum(map(limits.signal_bytes, record.inbox.signals.values()))
     record.sizes, record.steps, record.children, record.failed_steps = {}, {}, {}, {}
-    record.sleeps, record.ends, record.step_seqs, record.failure_places = {}, {}, {}, {}
+    record.sleeps, record.ends, record.failure_places = {}, {}, {}
     record.journal, record.journal_bytes = [], 0
     record.steps_overlapped = False
     record.key_seed, record.later_payload = os.urandom(16), request.payload

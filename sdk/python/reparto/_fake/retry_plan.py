@@ -17,10 +17,6 @@ class Plan:
     Attributes:
         effects: The plan as a real balancer reports it, but without the field `advice`.
         removed: The saved steps and children that the retry discards: `from_name` and later ones.
-        saved_seq: When the workflow last saved its progress, as a position in `Tasks.changes`. A
-            child that failed before then stays failed, since the workflow has continued past it. If
-            the retry discards steps, only the saves of the remaining steps count. With
-            `keep_failures`, all saves count.
         cuts_journal: Whether the worker must delete the discarded steps from the task's replay log.
         anchors: Names that the balancer must send to the worker besides those of the saved steps,
             so that failed steps stay failed. A failure's anchor is the step or child that began
@@ -28,24 +24,19 @@ class Plan:
             not receive.
     """
 
-    def __init__(self, record: Record, request: pb.RepairTaskRequest) -> None:
+    def __init__(self, record: Record, request: pb.RetryTaskRequest) -> None:
         self._record, self._request = record, request
-        names, start = list(record.sizes), request.retry.from_name
+        names, start = list(record.sizes), request.from_name
         keep = names.index(start) if start in names else len(names)
         self._kept, self.removed = names[:keep], names[keep:]
         self.effects = pb.RetryPlan()
         self.anchors: set[str] = set()
-        removes = bool(self.removed) or f"{start}~timeout" in record.sleeps
-        keeps_failures = request.keep_failures or start == FROM_END
-        self.cuts_journal = bool(start and names) and (removes or not keeps_failures)
-        self.saved_seq = record.saved_seq
-        if self.removed and not request.keep_failures:
-            self.saved_seq = max((record.step_seqs.get(name, 0) for name in self._kept), default=0)
+        self.cuts_journal = bool(self.removed) or f"{start}~timeout" in record.sleeps
         self._add_kept_names()
         self._forget(record, self.removed, "")
         self._add_failures_and_keys()
         self._add_clean_ups(record, "")
-        forgets = bool(start or request.retry.repeat_failed or request.retry.repeat_steps)
+        forgets = bool(start or request.repeat_failed or request.repeat_steps)
         self.effects.incomplete = forgets and record.steps_overlapped
 
     def _add_clean_ups(self, record: Record, path: str) -> None:
@@ -65,7 +56,7 @@ class Plan:
                 continue
             if child.task.clean_up:
                 follows_clean_up = True
-            elif child.stays_failed and child.seq <= self.saved_seq:
+            elif child.stays_failed and name not in self._request.repeat_steps:
                 self.effects.kept_children.append(name)
             else:
                 if child.stays_failed:
@@ -98,7 +89,7 @@ class Plan:
             self.effects.forgotten_failures.extend(inside + step for step in kept)
 
     def _add_failures_and_keys(self) -> None:
-        record, retry, effects = self._record, self._request.retry, self.effects
+        record, retry, effects = self._record, self._request, self.effects
         for name in (name for name, failed in record.failed_steps.items() if failed.kept):
             repeats = retry.repeat_failed or name in retry.repeat_steps
             stays = self._outlasts_cut(name) and not repeats
@@ -118,9 +109,9 @@ class Plan:
         is among those names. So if "pay" must stay failed although "notify" is discarded, this
         method adds "notify" to `anchors`.
         """
-        start, keeps = self._request.retry.from_name, self._request.keep_failures
+        start = self._request.from_name
         if not self.cuts_journal:
-            return not (keeps and failed == start)
+            return failed != start
         place = self._record.failure_places[failed]
         later = (name for name in self._kept[place:] if not _ADDED_SLEEP.search(name))
         if anchor := next(later, None):
@@ -129,9 +120,9 @@ class Plan:
                 self.anchors.add(anchor)
             return True
         is_before = place <= len(self._kept) and failed != start
-        if keeps and is_before:
+        if is_before:
             self.anchors.add(_ADDED_SLEEP.sub("", start))
-        return keeps and is_before
+        return is_before
 
 
 def _has_key(record: Record, name: str) -> bool:

@@ -10,7 +10,7 @@ from .._text import quote
 from ..v1 import task_pb2 as pb
 from . import limits
 from .retry_plan import FROM_END, Plan
-from .tasks import Record, invalid, refusal
+from .tasks import RETRYABLE, Record, invalid, refusal
 
 _MOST_REPEATS = 100
 _TIMEOUT = re.compile(r"~timeout(/[0-9]+)?$")
@@ -34,9 +34,12 @@ def rewind(record: Record, request: pb.RetryTaskRequest, plan: Plan) -> None:
     forgotten = record.failed_steps.keys() & plan.effects.forgotten_failures
     for name in forgotten:
         record.failed_steps[name].kept = False
+    children = _failed_children(record).intersection(request.repeat_steps)
+    for name in children:  # it counts as failed after the parent's last step
+        record.children[name].seq = max(record.children[name].seq, record.saved_seq + 1)
     if record.journal:
         record.revision.repeat_failed |= request.repeat_failed
-        record.revision.repeat_steps.extend(request.repeat_steps)
+        record.revision.repeat_steps.extend(sorted(set(request.repeat_steps) - children))
         record.revision.repeat_steps.extend(forgotten & {request.from_name})
     if not request.from_name:
         return
@@ -52,7 +55,6 @@ def rewind(record: Record, request: pb.RetryTaskRequest, plan: Plan) -> None:
         for name in plan.anchors:
             record.revision.steps.add(name=name)
             record.revision.inputs.add(name=name)
-    record.saved_seq = plan.saved_seq
     record.key_seed = os.urandom(16)
     record.begun = []
 
@@ -63,7 +65,6 @@ def _remove(record: Record, removed: set[str]) -> None:
     for name in removed:
         record.saved_bytes -= record.sizes.pop(name)
         record.steps.pop(name, None)
-        record.step_seqs.pop(name, None)
         record.sleeps.pop(name, None)
         if child := record.children.pop(name, None):
             child.parent = None
@@ -100,9 +101,14 @@ def _check_repeat(record: Record, names: Collection[str], from_name: str) -> Non
             "INVALID_STEP", f"repeat has {len(names)} names: give at most {_MOST_REPEATS}"
         )
     kept = set(itertools.takewhile(lambda name: name != from_name, record.sizes))
-    for name in names:
+    for name in sorted(set(names) - _failed_children(record)):
         if name in kept or name not in (record.task.failure.step, *record.failed_steps):
             raise refusal(record, "STEP_NOT_FOUND", f"has no failed step {quote(name)}")
+
+
+def _failed_children(record: Record) -> set[str]:
+    tasks = (child.task for child in record.children.values())
+    return {task.child_name for task in tasks if task.state in RETRYABLE and not task.clean_up}
 
 
 def _timeouts_of(names: set[str], sleeps: Iterable[str]) -> set[str]:

@@ -436,11 +436,9 @@ export class Client {
     if (fromName === "") throw new TypeError('invalid fromName "": pass the name of a step, or leave it out');
     if (dropSignal && !fromName)
       throw new TypeError("dropSignal needs fromName: pass the name of the receive");
-    if (flag("keepFailures", keepFailures) && !fromName)
-      throw new TypeError("keepFailures needs fromName: a plain retry keeps the failures anyway");
+    flag("keepFailures", keepFailures);
     return this.#change("retryTask", id, rest, {
       dryRun: flag("dryRun", dryRun),
-      keepFailures: flag("keepFailures", keepFailures),
       dropSignal: flag("dropSignal", dropSignal),
       includeDependents: flag("includeDependents", includeDependents),
       fromName: string("fromName", fromName ?? ""),
@@ -567,7 +565,6 @@ export class Client {
       repeatFailed = false,
       repeatSteps = [] as string[],
       dropSignal = false,
-      keepFailures = false,
       dryRun = false,
     } = {},
   ) {
@@ -583,8 +580,8 @@ export class Client {
     const { task, dependents, plan, ...lists } = await this.#caller.call<Changed>(
       { taskId: id, signal: options.signal, single: method === "retryTask" },
       async (call) => {
-        if (!dryRun && !keepFailures) return this.#caller.tasks[method](request, call);
-        return (await this.#caller.tasks.repairTask({ retry: request, dryRun, keepFailures }, call)).retry!;
+        if (!dryRun) return this.#caller.tasks[method](request, call);
+        return (await this.#caller.tasks.repairTask({ retry: request, dryRun }, call)).retry!;
       },
     );
     const info = infoOf(task!);

@@ -225,16 +225,13 @@ export interface RetryFromOptions {
   fromName?: string;
   /** Deletes the signal that the receive `fromName` has taken, so that it takes the next one. Default: false. */
   dropSignal?: boolean;
-  /**
-   * Keeps the handled failures before `fromName`. Without it, a retry from a fallback also repeats the step or the
-   * child whose failure has led there. Default: false.
-   */
+  /** Has no effect: the handled failures before `fromName` always stay. */
   keepFailures?: boolean;
   /** Changes nothing, and returns the task as it is with its `plan`. Default: false. */
   dryRun?: boolean;
   /** Calls all failed steps again, also those after which the handler has gone on. Saved steps stay. Default: false. */
   repeatFailed?: boolean;
-  /** Like `repeatFailed`, for at most 100 steps with these names. Default: none. */
+  /** Like `repeatFailed`, for at most 100 steps with these names. A name may also be that of a failed child. Default: none. */
   repeat?: readonly string[];
 }
 

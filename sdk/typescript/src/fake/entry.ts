@@ -72,8 +72,6 @@ export class Entry {
   waits: readonly Suspend[] = [];
   /** The ledger's position when it last saved a step. */
   savedAt = 0n;
-  /** That position at the first save of each step. */
-  readonly stepsSavedAt = new Map<string, bigint>();
   /** The first attempt that saved something. Later ones continue its output. */
   firstSavedIn = Infinity;
   /** The position of its last change. */

@@ -21,15 +21,6 @@ export class Plan {
   /** The names of the saved steps and children that the retry discards: `fromName` and all later ones. */
   readonly removed: string[];
   /**
-   * When the workflow last saved its progress, as a value of `Ledger.seq`, the counter of all task changes. A
-   * child task that failed before then stays failed in the retry, since the workflow has continued past that
-   * failure.
-   *
-   * A retry that discards steps or children moves `savedAt` back to when the last remaining step was saved, so
-   * that children that failed later run again. With `keepFailures`, `savedAt` does not move.
-   */
-  readonly savedAt: bigint;
-  /**
    * Whether the worker that runs the retry must delete the discarded steps from the run journal (the record
    * of which errors the handler has caught, and in which order its calls ended).
    */
@@ -48,20 +39,13 @@ export class Plan {
   constructor(
     private readonly entry: Entry,
     private readonly request: RetryTaskRequest,
-    private readonly keepFailures: boolean,
   ) {
     const { fromName } = request;
     const names = [...entry.names.keys()];
     const keep = entry.names.has(fromName) ? names.indexOf(fromName) : names.length;
     this.#kept = names.slice(0, keep);
     this.removed = names.slice(keep);
-    const rewinds = fromName !== "" && names.length > 0;
-    const removes = this.removed.length > 0 || entry.steps.has(`${fromName}~timeout`);
-    const keepsFailures = keepFailures || fromName === FROM_END;
-    this.cutsJournal = rewinds && (removes || !keepsFailures);
-    this.savedAt = entry.savedAt;
-    if (this.removed.length > 0 && !keepFailures)
-      this.savedAt = this.#kept.flatMap((name) => entry.stepsSavedAt.get(name) ?? []).at(-1) ?? 0n;
+    this.cutsJournal = this.removed.length > 0 || entry.steps.has(`${fromName}~timeout`);
     this.#addKeptNames();
     this.#forget(entry, this.removed, "");
     this.#addFailuresAndKeys();
@@ -78,14 +62,14 @@ export class Plan {
   }
 
   #addKeptNames(): void {
-    const { entry, effects } = this;
+    const { entry, request, effects } = this;
     let followsCleanUp = false;
     for (const name of this.#kept) {
       if (followsCleanUp && hasKey(entry, name)) effects.maybeUndone.push(name);
       const child = entry.children.get(name);
       if (!child) continue;
       if (child.task.cleanUp) followsCleanUp = true;
-      else if (child.staysFailed && child.seq <= this.savedAt) effects.keptChildren.push(name);
+      else if (child.staysFailed && !request.repeatSteps.includes(name)) effects.keptChildren.push(name);
       else {
         if (child.staysFailed) effects.forgottenFailures.push(name);
         this.#continue(child, name);
@@ -140,13 +124,13 @@ export class Plan {
    */
   #outlastsCut(failed: string): boolean {
     const { fromName } = this.request;
-    if (!this.cutsJournal) return !(this.keepFailures && failed === fromName);
+    if (!this.cutsJournal) return failed !== fromName;
     const place = this.entry.failurePlaces.get(failed)!;
     const later = this.#kept.slice(place).filter((name) => !ADDED_SLEEP.test(name));
     const isAnchor = (name: string) => !this.entry.children.get(name)?.task.cleanUp;
     if (later.some(isAnchor)) return true;
     const isBefore = place <= this.#kept.length && failed !== fromName;
-    const stays = later.length > 0 || (this.keepFailures && isBefore);
+    const stays = later.length > 0 || isBefore;
     const next = this.removed.find(isAnchor) ?? this.entry.task.failure?.step;
     if (stays && next) this.anchors.add(next.replace(ADDED_SLEEP, ""));
     return stays;

@@ -206,11 +206,11 @@ export class TaskCalls {
     return { task: detailed(entry) };
   }
 
-  #retry(request: RetryTaskRequest, { dryRun = false, keepFailures = false } = {}) {
+  #retry(request: RetryTaskRequest, { dryRun = false } = {}) {
     const entry = this.ledger.get(request.taskId);
     const repairs = request.fromName || request.repeatFailed || request.repeatSteps.length > 0;
     const ancestors = repairs && entry.retryable ? endedAncestors(entry) : [];
-    const plan = new Plan(entry, request, keepFailures);
+    const plan = new Plan(entry, request);
     if (entry.retryable) checkRetry(entry, request);
     if (entry.retryable && !dryRun) rewind(entry, request, plan);
     const { maybeUndone, newKeys, keptChildren } = plan.effects;

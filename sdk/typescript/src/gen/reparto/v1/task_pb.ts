@@ -2530,7 +2530,8 @@ export type RetryTaskRequest = Message<"reparto.v1.RetryTaskRequest"> & {
    * The name of a step, sleep, receive or child of the task, or Failure.step of its outcome. The task forgets that
    * name and all that it has saved after it. So its handler repeats these steps, starts new children, and takes
    * these signals again. It also registers its clean-ups anew. An unknown name gets STEP_NOT_FOUND.
-   * ":end" forgets no name and no failure, and so continues a task with clean-ups.
+   * The failures that the handler has dealt with before that name stay. ":end" forgets no name, and so continues a
+   * task with clean-ups.
    *
    * @generated from field: string from_name = 3;
    */
@@ -2544,7 +2545,7 @@ export type RetryTaskRequest = Message<"reparto.v1.RetryTaskRequest"> & {
   repeatFailed: boolean;
 
   /**
-   * Like `repeat_failed`, for the steps with these names; at most 100.
+   * Like `repeat_failed`, for the steps with these names; at most 100. The name of a failed child continues that child.
    *
    * @generated from field: repeated string repeat_steps = 5;
    */
@@ -2645,8 +2646,7 @@ export type RepairTaskRequest = Message<"reparto.v1.RepairTaskRequest"> & {
   dryRun: boolean;
 
   /**
-   * Keep the handled failures of the steps and children before `from_name`. Without it, the task forgets a failure
-   * that only this name and later ones have followed, and so may run both a step and its fallback.
+   * Has no effect: each retry keeps the handled failures before `from_name`.
    *
    * @generated from field: bool keep_failures = 3;
    */

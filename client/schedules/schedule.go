@@ -35,8 +35,10 @@ type Schedule struct {
 	CatchUp       CatchUp       `json:"catch_up"`
 	CatchUpWindow time.Duration `json:"catch_up_window"`
 	Paused        bool          `json:"paused"`
-	// KeepPaused leaves a schedule paused if it is, with its note, so that a deploy does not undo
-	// what an operator did. It is an option of Put, and never set in Info.
+	// Resume makes Put end a pause, unless Paused is set. Otherwise a paused schedule stays so, with its note, and
+	// a deploy does not undo what an operator did. It is never set in Info.
+	Resume bool `json:"resume,omitzero"`
+	// KeepPaused has no effect, since that is the default.
 	KeepPaused bool `json:"keep_paused,omitzero"`
 	// Note is for people; at most 1024 bytes.
 	Note string `json:"note"`

@@ -32,9 +32,9 @@ type Client struct{ client *client.Client }
 // New returns a Client that uses the connection of c. The caller still closes c.
 func New(c *client.Client) *Client { return &Client{c} }
 
-// Put creates a schedule or replaces its whole definition, including Paused and RunsLeft. If
-// the times stay the same, no tick is lost, so a program may put its schedules at each start; set
-// KeepPaused then. The caller becomes the owner of the tasks.
+// Put creates a schedule or replaces its whole definition, including RunsLeft. A paused schedule stays so, unless
+// Resume is set. If the times stay the same, no tick is lost, so a program may put its schedules at each start.
+// The caller becomes the owner of the tasks.
 func (c *Client) Put(ctx context.Context, s Schedule) (Info, error) { return c.PutIf(ctx, s, 0) }
 
 // IfNew is the version for PutIf that only a schedule has that does not exist.
@@ -47,7 +47,7 @@ func (c *Client) PutIf(ctx context.Context, s Schedule, version int64) (Info, er
 	if err != nil {
 		return Info{}, err
 	}
-	req, resp := &pb.PutScheduleRequest{Schedule: w, IfVersion: version, KeepPaused: s.KeepPaused}, &pb.PutScheduleResponse{}
+	req, resp := &pb.PutScheduleRequest{Schedule: w, IfVersion: version, Resume: s.Resume}, &pb.PutScheduleResponse{}
 	err = c.client.Invoke(ctx, pb.ScheduleService_PutSchedule_FullMethodName, req, resp)
 	return infoOf(resp.GetSchedule()), err
 }

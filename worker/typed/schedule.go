@@ -40,7 +40,7 @@ func (f Function[In, Out]) Schedule(ctx context.Context, c *Client, in In, s Sch
 
 func put(ctx context.Context, c *Client, s Schedule, t Options) error {
 	stored, hasOwnID, ownMetadata := schedules.New(c), s.ID != "", s.Task.Metadata
-	s.KeepPaused, s.Task = true, scheduledTask(t)
+	s.Task = scheduledTask(t)
 	if hasOwnID {
 		defaultIDs.forget(s.ID)
 		_, err := stored.Put(ctx, s)

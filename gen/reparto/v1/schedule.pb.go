@@ -680,9 +680,11 @@ type PutScheduleRequest struct {
 	// The call fails with ABORTED · SCHEDULE_CHANGED unless the schedule has this version.
 	// -1: unless it is new. 0: no condition.
 	IfVersion int64 `protobuf:"varint,2,opt,name=if_version,json=ifVersion,proto3" json:"if_version,omitempty"`
-	// If the schedule is paused, it stays so, with the note of its pause. A deploy sets this so as
-	// not to undo what an operator did.
-	KeepPaused    bool `protobuf:"varint,3,opt,name=keep_paused,json=keepPaused,proto3" json:"keep_paused,omitempty"`
+	// Has no effect: a paused schedule stays so unless `resume` is set.
+	KeepPaused bool `protobuf:"varint,3,opt,name=keep_paused,json=keepPaused,proto3" json:"keep_paused,omitempty"`
+	// Also end a pause, unless `schedule.paused` is set. Otherwise a paused schedule stays so, with the note of its
+	// pause, so that a deploy does not undo what an operator did.
+	Resume        bool `protobuf:"varint,4,opt,name=resume,proto3" json:"resume,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -734,6 +736,13 @@ func (x *PutScheduleRequest) GetIfVersion() int64 {
 func (x *PutScheduleRequest) GetKeepPaused() bool {
 	if x != nil {
 		return x.KeepPaused
+	}
+	return false
+}
+
+func (x *PutScheduleRequest) GetResume() bool {
+	if x != nil {
+		return x.Resume
 	}
 	return false
 }
@@ -1631,13 +1640,14 @@ const file_reparto_v1_schedule_proto_rawDesc = "" +
 	"task_state\x18\x05 \x01(\x0e2\x15.reparto.v1.TaskStateR\ttaskState\x12=\n" +
 	"\fenqueue_time\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\venqueueTime\x12\x18\n" +
 	"\askipped\x18\a \x01(\x03R\askipped\x12\x18\n" +
-	"\amessage\x18\b \x01(\tR\amessage\"\x86\x01\n" +
+	"\amessage\x18\b \x01(\tR\amessage\"\x9e\x01\n" +
 	"\x12PutScheduleRequest\x120\n" +
 	"\bschedule\x18\x01 \x01(\v2\x14.reparto.v1.ScheduleR\bschedule\x12\x1d\n" +
 	"\n" +
 	"if_version\x18\x02 \x01(\x03R\tifVersion\x12\x1f\n" +
 	"\vkeep_paused\x18\x03 \x01(\bR\n" +
-	"keepPaused\"G\n" +
+	"keepPaused\x12\x16\n" +
+	"\x06resume\x18\x04 \x01(\bR\x06resume\"G\n" +
 	"\x13PutScheduleResponse\x120\n" +
 	"\bschedule\x18\x01 \x01(\v2\x14.reparto.v1.ScheduleR\bschedule\"5\n" +
 	"\x12GetScheduleRequest\x12\x1f\n" +

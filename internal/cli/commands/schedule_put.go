@@ -17,7 +17,7 @@ import (
 )
 
 const schedulePutLong = `put creates a schedule, or replaces its whole definition: flags that are left
-out return to their defaults, also --paused, unless --keep-paused is given. It
+out return to their defaults, except that a paused schedule stays so. It
 needs --function, and --cron or --every. The times of all of these add up.
 
 A cron expression has five fields: minute, hour, day of month, month and day
@@ -25,12 +25,13 @@ of week. 'client schedule next' shows its times.`
 
 const schedulePutExamples = `  client schedule put nightly --cron '30 2 * * *' --zone America/New_York \
     --function report --payload today
-  client schedule put poll --every 5m --jitter 30s --function poll --keep-paused
+  client schedule put poll --every 5m --jitter 30s --function poll
   client schedule put payroll --every 2w --start 2027-01-08T09:00:00Z \
     --from-start --function payroll`
 
 func newSchedulePut() *cobra.Command {
 	var s schedules.Schedule
+	var keepPaused bool
 	var task taskFlags
 	var function, payload string
 	var runs, version int64
@@ -50,6 +51,7 @@ func newSchedulePut() *cobra.Command {
 				return cli.Usagef("--payload: %w", err)
 			}
 		}
+		s.Resume = !keepPaused
 		stored, err := c.schedules().PutIf(ctx, s, version)
 		if err != nil {
 			return err
@@ -71,7 +73,7 @@ func newSchedulePut() *cobra.Command {
 	f.IntVar(&s.PauseAfterFailures, "pause-after-failures", 0, "pause when this many tasks in a row have failed or expired (default never)")
 	f.Int64Var(&runs, "runs", 0, "end when this many ticks have enqueued a task (default no limit)")
 	f.BoolVar(&s.Paused, "paused", false, "no ticks until it is resumed")
-	f.BoolVar(&s.KeepPaused, "keep-paused", false, "if the schedule is paused, leave it so, with its note; for deploys")
+	f.BoolVar(&keepPaused, "keep-paused", true, "leave a paused schedule so, with its note; =false resumes it")
 	f.StringVar(&s.Note, "note", "", "a text for people")
 	f.Int64Var(&version, "if-version", 0, "fail unless the schedule has this version; -1: unless it is new")
 	task.addTemplate(f)

@@ -17,9 +17,11 @@ func TestSchedulePut_KeepPausedAndFromStart_HaveTheirEffect(t *testing.T) {
 	}{
 		{"put s --function f --every 1h --keep-paused --note first", cli.OK, `"note":"first"`, `"paused"`},
 		{"pause s --note incident", cli.OK, `"paused":true`, "first"},
-		{"put s --function g --every 2h --keep-paused --note second", cli.OK, `"function":"g"`, "next_times"},
+		{"put s --function g --every 2h --note second", cli.OK, `"function":"g"`, "next_times"},
 		{"get s", cli.OK, `"paused":true,"note":"incident"`, "second"},
-		{"put s --function g --every 2h", cli.OK, "next_times", `"paused"`},
+		{"put s --function g --every 2h --paused --note third", cli.OK, `"note":"third"`, "next_times"},
+		{"put s --function g --every 2h --keep-paused", cli.OK, `"paused":true`, "next_times"},
+		{"put s --function g --every 2h --keep-paused=false", cli.OK, "next_times", `"paused"`},
 		{"put s --function g --every 2h --keep-paused --paused", cli.OK, `"paused":true`, "next_times"},
 		{weekly, cli.OK, `"next_times":["2100-01-07T00:00:00Z"`, "offset"},
 		{weekly + " --from-start", cli.OK, `"next_times":["2100-01-04T09:30:00Z","2100-01-11T09:30:00Z"`, "from_start"},

@@ -25,13 +25,17 @@ func (s *Schedule) Put(now time.Time, d Definition, zones Zones) error {
 	return nil
 }
 
-// PutKeepingPause is like Put, but a paused schedule stays so, with its note and its failures.
+// PutKeepingPause is like Put, but a paused schedule stays so, with its failures. It also keeps its note, unless
+// d is paused too and has one.
 func (s *Schedule) PutKeepingPause(now time.Time, d Definition, zones Zones) error {
 	if !s.Paused {
 		return s.Put(now, d, zones)
 	}
 	failures, byFailures := s.Failures, s.PausedByFailures
-	d.Paused, d.Note = true, cmp.Or(s.Note, d.Note)
+	if !d.Paused || d.Note == "" {
+		d.Note = cmp.Or(s.Note, d.Note)
+	}
+	d.Paused = true
 	err := s.Put(now, d, zones)
 	s.Failures, s.PausedByFailures = failures, byFailures
 	return err

@@ -15,7 +15,7 @@ var (
 	ErrReadOnly   = errors.New("the schedule is from the balancer's file of schedules; change it there")
 	ErrVersion    = errors.New("the schedule does not have the expected version: it was created, changed or deleted meanwhile; get it again")
 	ErrTooMany    = errors.New("the balancer has as many schedules as --max-schedules allows; delete one")
-	ErrUnreadable = errors.New("this balancer can't read the stored schedule; use a newer balancer, or put the schedule again")
+	ErrUnreadable = errors.New("this balancer can't read the stored schedule; use a newer balancer, or delete the schedule")
 )
 
 // IfNew is the version of a schedule that does not exist, for Put.
@@ -40,8 +40,8 @@ func (s *Scheduler) Get(ctx context.Context, id string) (*schedule.Schedule, err
 
 // PutOptions say how Put treats the stored schedule.
 type PutOptions struct {
-	IfVersion  int64 // the version that it must have, or IfNew; 0: any
-	KeepPaused bool  // see schedule.Schedule.PutKeepingPause
+	IfVersion int64 // the version that it must have, or IfNew; 0: any
+	Resume    bool  // the definition alone decides whether the schedule is paused
 }
 
 // Put creates a schedule or replaces its definition, and returns it once that is on disk.
@@ -62,16 +62,16 @@ func (s *Scheduler) Put(ctx context.Context, d schedule.Definition, o PutOptions
 		switch {
 		case t.FileHash != "":
 			return ErrReadOnly
-		case o != PutOptions{} && t.unreadable != nil:
+		case o != PutOptions{Resume: true} && t.unreadable != nil: // its version and its pause are unknown
 			return t.unreadable
 		case o.IfVersion != 0 && t.Version != max(o.IfVersion, 0):
 			return ErrVersion
 		case len(t.body) == 0 && !s.reserve(d.ID):
 			return ErrTooMany
-		case o.KeepPaused:
-			return t.PutKeepingPause(s.Now(), d, s.Zone)
+		case o.Resume:
+			return t.Put(s.Now(), d, s.Zone)
 		}
-		return t.Put(s.Now(), d, s.Zone)
+		return t.PutKeepingPause(s.Now(), d, s.Zone)
 	})
 }
 

@@ -167,6 +167,10 @@ func (s *Scheduler) storeEntry(ctx context.Context, id string, d *schedule.Defin
 			return t.unreadable
 		case d == nil && t.FileHash != "":
 			t.Delete()
+		case d != nil && t.FileHash == "" && t.Paused && !d.Paused:
+			resumable := *d // nobody could resume a schedule of the file, so it stays one of the API
+			resumable.FileHash = ""
+			return t.PutKeepingPause(s.Now(), resumable, s.Zone)
 		case d != nil && t.FileHash != d.FileHash:
 			return t.Put(s.Now(), *d, s.Zone)
 		}

@@ -263,7 +263,7 @@ func TestRun_ScheduleOfANewerBalancer_IsLeftAloneUntilDeleted(t *testing.T) {
 	})
 }
 
-func TestPut_UnreadableSchedule_IsReplacedOnlyWithoutACondition(t *testing.T) {
+func TestPut_UnreadableSchedule_IsReplacedOnlyWithResume(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store, d := memory.New(), complete(schedule.Definition{})
 		must(store.Write(t.Context(), []task.Change{{Swap: &task.Swap{Kind: task.Schedule, Name: "s", To: []byte(`{"format":99}`)}}}))
@@ -272,9 +272,23 @@ func TestPut_UnreadableSchedule_IsReplacedOnlyWithoutACondition(t *testing.T) {
 		if ran := n.pass(time.Minute); fmt.Sprint(ran) != "[other@2000-01-01T00:01:00Z]" {
 			t.Fatal(ran)
 		}
-		if _, err := n.Put(t.Context(), d, PutOptions{IfVersion: IfNew}); !errors.Is(err, ErrUnreadable) {
-			t.Error(err)
+		for _, o := range []PutOptions{{}, {IfVersion: IfNew, Resume: true}} {
+			if _, err := n.Put(t.Context(), d, o); !errors.Is(err, ErrUnreadable) {
+				t.Error(err)
+			}
 		}
-		n.put(d)
+		must(n.Put(t.Context(), d, PutOptions{Resume: true}))
+	})
+}
+
+func TestSetFile_EntryForAPausedSchedule_KeepsThePause(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := start(t, dispatch.Options{Store: memory.New()}, Options{})
+		n.put(complete(schedule.Definition{Paused: true, Note: "incident"}))
+		must(0, n.SetFile([]schedule.Definition{complete(schedule.Definition{})}))
+		ran := n.pass(time.Minute)
+		if s := must(n.Get(t.Context(), "s")); len(ran) > 0 || !s.Paused || s.Note != "incident" || s.FileHash != "" {
+			t.Errorf("got %+v, which ran %v", s, ran)
+		}
 	})
 }

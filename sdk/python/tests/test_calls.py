@@ -446,8 +446,12 @@ async def test_schedule_is_kept_paused_and_triggered(client):
     put = await schedules.put("s", task, cron="0 0 1 1 *", overlap="allow", if_version=-1)
     assert (put.function, put.key, put.overlap, put.version) == ("grow", "k", "allow", 1)
     await schedules.pause("s", note="incident")
-    kept = await schedules.put("s", task, every="300d", keep_paused=True, runs_left=0)
+    kept = await schedules.put("s", task, every="300d", runs_left=0)
     assert (kept.paused, kept.note, kept.runs_left) == (True, "incident", 0)
+    await schedules.put("other", task, every="300d", paused=True)
+    assert (await schedules.put("other", task, every="300d", keep_paused=True)).paused
+    assert not (await schedules.put("other", task, every="300d", keep_paused=False)).paused
+    await schedules.delete("other")
     run = await schedules.trigger("s", request_id="once")
     assert (run.cause, run.status) == ("manual", "enqueued")
     assert (await schedules.trigger("s", request_id="once")).task_id == run.task_id

@@ -349,7 +349,7 @@ describe.each(["grpc", "http", "fake"] as const)("%s", (kind) => {
       reason: "SCHEDULE_CHANGED",
     });
     await schedules.pause("s", { note: "outage" });
-    expect(await schedules.put(yearly, { keepPaused: true })).toMatchObject({ paused: true, note: "outage" });
+    expect(await schedules.put(yearly)).toMatchObject({ paused: true, note: "outage" });
     expect((await c.wait((await schedules.trigger("s")).taskId!)).json()).toBe(8);
     expect(await all(schedules.list())).toMatchObject([{ id: "s", lastRuns: [{ cause: "manual" }] }]);
     await schedules.delete("s");

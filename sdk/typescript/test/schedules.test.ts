@@ -66,14 +66,15 @@ describe.each(["grpc", "http"] as const)("schedules by %s", (port) => {
     await expect.poll(() => all(c.list({ idPrefix: "s@", state: "succeeded" }))).toHaveLength(4);
   });
 
-  test("a put ends a pause, unless it has keepPaused", async () => {
+  test("a put keeps a pause, unless keepPaused is false", async () => {
     const { schedules } = await start();
     await schedules.put(yearly);
     expect(await schedules.pause("s", { note: "outage" })).toMatchObject({ paused: true, nextTimes: [] });
     expect(await schedules.put(yearly, { keepPaused: true })).toMatchObject({ paused: true, note: "outage" });
     expect((await schedules.resume("s")).nextTimes).toHaveLength(5);
     await schedules.pause("s");
-    expect((await schedules.put(yearly)).paused).toBe(false);
+    expect((await schedules.put(yearly)).paused).toBe(true);
+    expect((await schedules.put(yearly, { keepPaused: false })).paused).toBe(false);
   });
 
   test("with fromStart, the intervals begin at the start", async () => {

@@ -21,9 +21,7 @@ client = Client()
 @app.on_event("startup")
 async def put_schedule() -> None:
     # A deploy must not undo a pause by an operator.
-    await client.schedules.put(
-        "wordcount-digest", functions.digest, cron="@daily", keep_paused=True
-    )
+    await client.schedules.put("wordcount-digest", functions.digest, cron="@daily")
 
 
 @app.get("/")

@@ -64,7 +64,7 @@ class ScheduleOptions(Timing, total=False):
     runs_left: int | None
     """How many more ticks may enqueue a task. Default: no limit."""
     keep_paused: bool
-    """A paused schedule stays so, with its note: a deploy does not undo what an operator did."""
+    """By default a paused schedule stays so, with its note. False resumes it."""
     if_version: int | None
     """Fail with SCHEDULE_CHANGED unless the schedule has this version; -1: unless it is new."""
 
@@ -173,9 +173,13 @@ def put_request(id: str, task: AnyStep, options: ScheduleOptions) -> pb.PutSched
         runs_left=options.get("runs_left"),
     )
     schedule.MergeFrom(timing_message(options))
-    keep_paused = is_on("keep_paused", options.get("keep_paused"))
+    keep_paused = options.get("keep_paused")
+    resume = keep_paused is not None and not is_on("keep_paused", keep_paused)
     version = options.get("if_version")
-    return pb.PutScheduleRequest(schedule=schedule, if_version=version, keep_paused=keep_paused)
+    # keep_paused has no effect, but is part of the digest that Django stores with a schedule.
+    return pb.PutScheduleRequest(
+        schedule=schedule, if_version=version, resume=resume, keep_paused=not resume
+    )
 
 
 def overlap_value(overlap: Overlap | None) -> str | None:

@@ -32,7 +32,7 @@ class Schedules:
     async def put(
         self, id: str, task: ScheduledTask[C], **options: Unpack[ScheduleOptions]
     ) -> ScheduleInfo:
-        """Create a schedule, or replace its whole definition::
+        """Create a schedule, or replace its whole definition. A paused one stays so::
 
             await client.schedules.put("nightly", Step(report, "sales"), cron="30 2 * * *")
 

@@ -29,8 +29,9 @@ class ScheduleService:
         if request.if_version not in (0, old.version or -1):
             message = f"the schedule has the version {old.version}"
             raise NoVerdict(Code.ABORTED, "SCHEDULE_CHANGED", message)
-        if request.keep_paused and old.paused:
-            new.paused, new.note = True, old.note
+        if old.paused and not request.resume:
+            new.note = (new.paused and new.note) or old.note or new.note
+            new.paused = True
         new.version = old.version + 1
         new.last_runs.extend(old.last_runs)
         self._schedules[new.schedule_id] = new

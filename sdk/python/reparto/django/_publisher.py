@@ -122,9 +122,7 @@ class Publisher:
         call = client.schedules._call
         schedule = (await call("GetSchedule", pb.GetScheduleRequest(schedule_id=id))).schedule
         schedule.task.metadata[_DISPUTED] = "true"
-        request = pb.PutScheduleRequest(
-            schedule=schedule, if_version=schedule.version, keep_paused=True
-        )
+        request = pb.PutScheduleRequest(schedule=schedule, if_version=schedule.version)
         return int((await call("PutSchedule", request)).schedule.version)
 
     async def _delete(self, client: Client, id: str) -> None:

@@ -51,7 +51,6 @@ def _definition(config: Config, entry: Any) -> Definition:
     context = [None] if task.takes_context else []
     inspect.signature(task.func, follow_wrapped=False).bind(*context, *args, **kwargs)
     step = step_of(config, task, Call.of(task, args, kwargs))
-    entry.setdefault("keep_paused", True)
     if entry.get("cron") and "TZ=" not in str(entry["cron"]):
         entry.setdefault("time_zone", settings.TIME_ZONE)
     for expression in put_request("", step, entry).schedule.cron:

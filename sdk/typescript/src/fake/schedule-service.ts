@@ -48,7 +48,7 @@ export class ScheduleCalls {
     throw refusal(Code.NotFound, "SCHEDULE_NOT_FOUND", `there is no schedule ${quote(id)}`);
   }
 
-  #put({ schedule, ifVersion, keepPaused }: PutScheduleRequest): Schedule {
+  #put({ schedule, ifVersion, resume }: PutScheduleRequest): Schedule {
     const { scheduleId: id, task } = schedule!;
     if (!/^[\w.:-]{1,96}$/.test(id))
       throw invalid("SCHEDULE_ID", `invalid id ${quote(id)}: use up to 96 letters, digits and ._:-`);
@@ -56,7 +56,8 @@ export class ScheduleCalls {
     const old = this.#schedules.get(id);
     if (ifVersion && ifVersion !== (old?.version ?? -1n))
       throw refusal(Code.Aborted, "SCHEDULE_CHANGED", `the schedule ${quote(id)} has changed: get it again`);
-    const pause = keepPaused && old?.paused && { paused: true, note: old.note };
+    const { paused, note } = schedule!;
+    const pause = !resume && old?.paused && { paused: true, note: (paused && note) || old.note || note };
     const stored = {
       ...schedule!,
       ...pause,

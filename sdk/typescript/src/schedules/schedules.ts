@@ -15,7 +15,7 @@ import { enumOf, infoOf, runOf, scheduleOf, timingOf } from "./convert.js";
 import type { Overlap, Schedule, ScheduleInfo, ScheduleRun, Timing } from "./schedule.js";
 
 export interface PutScheduleOptions extends CallOptions {
-  /** If the schedule is paused, it stays so, with the note of its pause. Set it in a deploy. Default: false. */
+  /** If the schedule is paused, it stays so, with the note of its pause. `false` resumes it. Default: true. */
   keepPaused?: boolean;
   /** The call rejects with SCHEDULE_CHANGED unless the schedule has this `version`, or is new. */
   ifVersion?: number | "new";
@@ -74,7 +74,8 @@ export class Schedules {
     check("put", options, { signal: true, keepPaused: true, ifVersion: true });
     const { signal, keepPaused, ifVersion } = options;
     const schedule = await scheduleOf(definition);
-    const request = { schedule, keepPaused: flag("keepPaused", keepPaused), ifVersion: versionOf(ifVersion) };
+    const resume = !flag("keepPaused", keepPaused ?? true);
+    const request = { schedule, resume, ifVersion: versionOf(ifVersion) };
     const response = await this.#caller.call({ signal, task: schedule.task, single: true }, (call) =>
       this.#service.putSchedule(request, call),
     );

@@ -22,7 +22,7 @@ from .._worker.handler import Handler
 from .._worker.hooks import PlainNext
 from .._worker.source import Source
 from .._worker.worker import Worker
-from . import _any_queue, _functions, _offers, _pools
+from . import _any_queue, _functions, _offers, _pools, _transactions
 from ._attempt import Attempts, is_no_repeat
 from ._children import Start
 from ._config import Config
@@ -135,6 +135,7 @@ def equip(
     exclusive = copy.copy(handler)  # it has the same pool_owner, so all tasks share their threads
     exclusive.exclusive = True
     worker.middleware(attempts.finish)
+    worker.middleware(_transactions.watch)
     for function in offers.current:
         worker._add(function, exclusive if attempts.is_exclusive(function) else handler)
     if backend.config.configure_worker:

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"reparto/internal/wire/argument"
+	"reparto/internal/wire/jsonstring"
 )
 
 // SubmitJSON submits t with in, encoded as JSON, as its payload, and decodes the result
@@ -17,6 +18,7 @@ func SubmitJSON[Out any](ctx context.Context, c *Client, t Task, in any) (out Ou
 	if t.Payload, err = argument.Encode(in); err != nil {
 		return out, fmt.Errorf("encode the payload of %s: %w", t.Function, err)
 	}
+	t.Metadata = jsonstring.Marked(t.Metadata, t.Payload)
 	got, err := c.Submit(ctx, t)
 	if err != nil {
 		return out, err

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"reparto/gen/reason"
+	"reparto/internal/wire/jsonstring"
 	"reparto/worker/internal/steps"
 
 	"reparto/internal/wire/argument"
@@ -19,12 +20,14 @@ import (
 // success. Its unread signals, its output and those who wait for it stay. A default time to live counts anew.
 //
 // Steps that run in other goroutines finish first. It can't be called inside a step.
-func BeginAgain(ctx context.Context, payload []byte) error {
+func BeginAgain(ctx context.Context, payload []byte) error { return beginAgain(ctx, payload, "") }
+
+func beginAgain(ctx context.Context, payload []byte, mark string) error {
 	run, err := runOf(ctx, steps.BeginAgainName)
 	if err != nil {
 		return err
 	}
-	return run.BeginAgain(ctx, payload)
+	return run.BeginAgain(ctx, payload, mark)
 }
 
 // BeginAgainJSON is BeginAgain for a handler whose payload is JSON.
@@ -33,5 +36,5 @@ func BeginAgainJSON(ctx context.Context, payload any) error {
 	if err != nil {
 		return steps.Misuse(steps.BeginAgainName, reason.StepValueInvalid, "the payload can't be encoded: "+err.Error())
 	}
-	return BeginAgain(ctx, encoded)
+	return beginAgain(ctx, encoded, jsonstring.Mark(encoded))
 }

@@ -43,6 +43,7 @@ func withPresentPayload(ctx context.Context, backend TaskBackend, r *task.Record
 	}
 	later := *r
 	later.Payload, later.Blob = saves.Payload, nil
+	later.Metadata = r.Run().Life.Metadata(r.Metadata)
 	return &later, nil
 }
 

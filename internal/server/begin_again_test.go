@@ -87,6 +87,18 @@ func TestBeginAgain_RepeatedOrFollowedByAnyResult_BeginsOnce(t *testing.T) {
 	})
 }
 
+func TestBeginAgain_PayloadMark_IsReplacedWithThePayload(t *testing.T) {
+	inSimulation(t, Options{}, func(s *outputScene) {
+		h := &handler{outputScene: s}
+		for _, mark := range []string{"123", "", "456"} {
+			h.must(&pb.Save{BeginAgain: &pb.BeginAgain{Payload: []byte(`"Ada"`), PayloadMark: mark}})
+			h.w.Finish(0, &pb.Failure{Reason: "CANCELLED", Retry: true})
+			h.resume()
+			h.want(h.w.Task.GetMetadata()[task.PayloadMark], mark)
+		}
+	})
+}
+
 func TestBeginAgain_PayloadTooLarge_LosesNothing(t *testing.T) {
 	o := Options{}
 	o.Dispatch.MaxPayload = 64 << 10

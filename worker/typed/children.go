@@ -7,6 +7,7 @@ import (
 
 	"reparto/client"
 	"reparto/gen/reason"
+	"reparto/internal/wire/jsonstring"
 	"reparto/worker"
 	"reparto/worker/internal/steps"
 )
@@ -76,7 +77,7 @@ func (f Function[In, Out]) childTask(name string, in In, t worker.ChildTask) (wo
 	if err != nil {
 		return t, steps.Misuse(name, reason.StepValueInvalid, err.Error())
 	}
-	t.Function, t.Payload = f.name, payload
+	t.Function, t.Payload, t.Metadata = f.name, payload, jsonstring.Marked(t.Metadata, payload)
 	f.defaults.fill(&t.MaxAttempts, &t.Priority, &t.AttemptTimeout)
 	t.Backoff = cmp.Or[client.Backoff](t.Backoff, f.defaults.Backoff)
 	if _, chosen := t.Metadata[answerFormat]; t.Manual && !t.OmitResult && !chosen && !isEmpty(*new(Out)) {

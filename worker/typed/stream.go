@@ -5,6 +5,7 @@ import (
 	"iter"
 
 	"reparto/client"
+	"reparto/internal/wire/jsonstring"
 )
 
 // Stream is a client.Stream whose result is an Out. Its pieces are the bytes that the handler gave to worker.Emit.
@@ -20,7 +21,7 @@ func (f Function[In, Out]) Stream(ctx context.Context, c *client.Client, in In, 
 	if err != nil {
 		return &Stream[Out]{err: err}
 	}
-	t.Function, t.Payload = f.name, payload
+	t.Function, t.Payload, t.Metadata = f.name, payload, jsonstring.Marked(t.Metadata, payload)
 	f.defaults.fill(&t.MaxAttempts, &t.Priority, &t.AttemptTimeout)
 	return &Stream[Out]{call: c.Stream(ctx, t), decode: f.Result}
 }

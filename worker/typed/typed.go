@@ -24,6 +24,7 @@ import (
 	"reflect"
 
 	"reparto/client"
+	"reparto/internal/wire/jsonstring"
 	"reparto/internal/wire/warn"
 	"reparto/worker"
 
@@ -66,7 +67,7 @@ func (f Function[In, Out]) Submit(ctx context.Context, c *client.Client, in In, 
 	if t.Payload, err = f.encode(in, t.Function, t.Payload); err != nil {
 		return out, err
 	}
-	t.Function = f.name
+	t.Function, t.Metadata = f.name, jsonstring.Marked(t.Metadata, t.Payload)
 	f.defaults.fill(&t.MaxAttempts, &t.Priority, &t.AttemptTimeout)
 	return f.Result(c.Submit(ctx, t))
 }
@@ -95,7 +96,7 @@ func (f Function[In, Out]) Wait(ctx context.Context, c *client.Client, id string
 // Task returns t with the function and the payload, for calls such as EnqueueAll and Chain.
 func (f Function[In, Out]) Task(in In, t client.DurableTask) (client.DurableTask, error) {
 	payload, err := f.encode(in, t.Function, t.Payload)
-	t.Function, t.Payload = f.name, payload
+	t.Function, t.Payload, t.Metadata = f.name, payload, jsonstring.Marked(t.Metadata, payload)
 	f.defaults.fill(&t.MaxAttempts, &t.Priority, &t.AttemptTimeout)
 	t.Backoff = cmp.Or(t.Backoff, f.defaults.Backoff)
 	return t, err

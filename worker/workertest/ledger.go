@@ -8,6 +8,7 @@ import (
 
 	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
+	"reparto/internal/wire/jsonstring"
 	"reparto/worker"
 	"reparto/worker/internal/journal"
 	"reparto/worker/internal/steps"
@@ -214,7 +215,8 @@ func (l *ledger) start(c *pb.Child) *pb.Error {
 	started := &child{outcome: &pb.Input{Name: name, TaskId: id, Digest: steps.Digest(t)}}
 	started.cleanUp, started.omitsResult = c.GetOnAbort(), c.GetOmitResult()
 	started.task = worker.Task{
-		ID: id, Function: t.GetFunction(), Payload: t.GetPayload(), Metadata: t.GetMetadata(), Key: t.GetKey(),
+		ID: id, Function: t.GetFunction(), Payload: t.GetPayload(), Key: t.GetKey(),
+		Metadata: jsonstring.Unmarked(t.GetMetadata()),
 		Priority: int(t.GetPriority()),
 	}
 	if t.GetManual() {

@@ -402,6 +402,9 @@ type SubmitRequest struct {
 	TaskId string `protobuf:"bytes,4,opt,name=task_id,json=taskId,proto3" json:"task_id,omitempty"`
 	// Passed to the worker with the task. At most 64 entries and 16 KiB. Keys that begin with
 	// rpc:reparto- are reserved.
+	// A sender that has encoded a value as a JSON string marks the payload with the entry reparto-json-string. Its
+	// value is the payload's CRC-32 (IEEE) as a decimal number, and a receiver ignores a mark that does not match.
+	// That entry does not count as content when two tasks with one ID are compared.
 	Metadata map[string]string `protobuf:"bytes,5,rep,name=metadata,proto3" json:"metadata,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// The time limit of the task, including queueing and retries: 1 ms to 24 h. 0 or
 	// absent: the balancer's default (5 minutes).

@@ -10,12 +10,16 @@ import (
 
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/core/parse"
+	"reparto/internal/core/task"
+	"reparto/internal/wire/jsonstring"
 )
 
 // tryData is the data of the template "try".
 type tryData struct {
 	Function, Payload, Limit, Problem string
 	Functions                         []string // suggestions
+	// Mark is the task.PayloadMark of the original. It does not match an edited payload.
+	Mark string
 }
 
 // try shows the form, filled in from the task in the query if there is one.
@@ -27,7 +31,7 @@ func (p *page) try() (any, error) {
 			return nil, err
 		}
 		if d.Function = resp.Task.Function; utf8.Valid(resp.Task.Payload) && len(resp.Task.Payload) <= maxShown {
-			d.Payload = string(resp.Task.Payload)
+			d.Payload, d.Mark = string(resp.Task.Payload), resp.GetTask().GetMetadata()[task.PayloadMark]
 		}
 	}
 	if p.May.Observe {
@@ -54,8 +58,13 @@ func (a *action) submit() (next string, err error) {
 	}
 	// A browser sends each line break of a text area as CR LF.
 	payload := strings.ReplaceAll(a.r.PostFormValue("payload"), "\r\n", "\n")
+	var metadata map[string]string
+	if mark := a.r.PostFormValue("mark"); mark != "" && mark == jsonstring.Mark([]byte(payload)) {
+		metadata = map[string]string{task.PayloadMark: mark}
+	}
 	resp, err := a.api.tasks.Enqueue(a.r.Context(), &pb.EnqueueRequest{Tasks: []*pb.EnqueueTask{{
 		Function: strings.TrimSpace(a.r.PostFormValue("function")), Payload: []byte(payload), TimeToLive: durationpb.New(limit),
+		Metadata: metadata,
 	}}})
 	if err != nil {
 		return "", err

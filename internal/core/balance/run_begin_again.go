@@ -1,6 +1,7 @@
 package balance
 
 import (
+	"strings"
 	"time"
 
 	"reparto/gen/reason"
@@ -33,7 +34,7 @@ func (v Saver) BeginAgain(next *task.BeginAgain) error {
 	run.Place = task.RunPlace{}
 	run.Traceparent = "" // a trace of years could not be shown
 	run.Life = task.Life{
-		Number: run.Life.Number + 1, After: e.attempt, Began: s.Clock.At(v.now),
+		Number: run.Life.Number + 1, After: e.attempt, Began: s.Clock.At(v.now), Mark: strings.Clone(next.Mark),
 		PayloadBytes: int32(len(next.Payload)), Growth: int32(max(len(next.Payload)-firstPayload, 0)),
 	}
 	e.failed, e.lost, e.returned = 0, 0, 0

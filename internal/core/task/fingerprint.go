@@ -45,7 +45,8 @@ func (f Fingerprint) Quick() bool { return len(f) == FingerprintSize && f[:hashS
 
 // Content computes the fingerprint of function, key, payload and metadata. Deadlines and
 // retry settings don't count, so that a client may repeat a task with the time that is left.
-// The trace context doesn't count either, since it differs each time.
+// The trace context doesn't count either, since it differs each time. Nor does the PayloadMark, which only some
+// senders of a payload set.
 func (t *Task) Content() Fingerprint {
 	sum := t.hash(t.Payload)
 	if len(t.Payload) > smallPayload {
@@ -98,7 +99,7 @@ func (t *Task) hash(payload []byte) (sum [FingerprintSize]byte) {
 	}
 	if len(t.Metadata) > 0 {
 		for _, k := range slices.Sorted(maps.Keys(t.Metadata)) {
-			if k == TraceParent || k == TraceState {
+			if k == TraceParent || k == TraceState || k == PayloadMark {
 				continue
 			}
 			write([]byte(k))

@@ -2,6 +2,7 @@ package task
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 )
@@ -19,11 +20,32 @@ type Life struct {
 	PayloadBytes, Growth int32
 	// Began is by the wall clock.
 	Began time.Time
+	// Mark is the value of PayloadMark for its payload; may be empty.
+	Mark string
+}
+
+// Metadata returns the task's metadata with the mark of this life in place of that of the first payload. It does not
+// modify first.
+func (l Life) Metadata(first map[string]string) map[string]string {
+	if l.Number == 0 || first[PayloadMark] == l.Mark {
+		return first
+	}
+	metadata := map[string]string{}
+	maps.Copy(metadata, first)
+	delete(metadata, PayloadMark)
+	if l.Mark != "" {
+		metadata[PayloadMark] = l.Mark
+	}
+	if CheckMetadata("metadata", metadata) != nil { // it has no room
+		return first
+	}
+	return metadata
 }
 
 // BeginAgain is a handler's request for a new Life.
 type BeginAgain struct {
 	Payload []byte
+	Mark    string // see Life.Mark
 	// Undelivered are the names of receives whose signals the handler has not got.
 	Undelivered []string
 }

@@ -6,7 +6,9 @@ import (
 	pb "reparto/gen/reparto/v1"
 )
 
-func beginAgain() *pb.Save { return &pb.Save{BeginAgain: &pb.BeginAgain{Payload: []byte("later")}} }
+func beginAgain() *pb.Save {
+	return &pb.Save{BeginAgain: &pb.BeginAgain{Payload: []byte("later"), PayloadMark: "7"}}
+}
 
 func (b *balancer) sendOnce(id, name string) (existed bool) {
 	req := &pb.SendSignalRequest{TaskId: id, Name: name, SignalId: name}

@@ -69,15 +69,18 @@ def encode(value: object, as_json: Callable[[object], bytes] = _json.encode) -> 
     return as_json(value)
 
 
-def decoder(kind: Any) -> Callable[[bytes], Any]:
-    """Return the decoder for an annotation or a Codec. Raise TypeError if there is none."""
+def decoder(kind: Any, *, quoted: bool = False) -> Callable[[bytes], Any]:
+    """Return the decoder for an annotation or a Codec. Raise TypeError if there is none.
+
+    `quoted` is for data that is known to be a JSON string.
+    """
     if loads := getattr(kind, "loads", None):
         return cast(Callable[[bytes], Any], loads)
     try:
         hash(kind)
     except TypeError:  # because of a note in Annotated
-        return _checked_decoder.__wrapped__(kind, None)
-    return _checked_decoder(kind, isinstance(kind, type) or repr(kind))
+        return _checked_decoder.__wrapped__(kind, None, quoted)
+    return _checked_decoder(kind, isinstance(kind, type) or repr(kind), quoted)
 
 
 def needs_json(kind: Any) -> bool:
@@ -89,9 +92,11 @@ def needs_json(kind: Any) -> bool:
 
 
 @functools.lru_cache(maxsize=1024)
-def _checked_decoder(annotation: Any, spelling: object) -> Callable[[bytes], Any]:
+def _checked_decoder(annotation: Any, spelling: object, quoted: bool) -> Callable[[bytes], Any]:
     """`spelling` is for the cache: unions are equal whatever the order of their members."""
     decode, constraints = _decoder(annotation), _json.constraints_of(annotation)
+    if quoted and any(_is_raw(each) and issubclass(each, str) for each in _members(annotation)):
+        decode = _json.decoder(_json.unwrap(annotation))
     if set(_members(annotation)) == {bytes, type(None)}:  # no shape reads its members
         for member in get_args(_json.unwrap(annotation)):
             constraints += _json.constraints_of(member)

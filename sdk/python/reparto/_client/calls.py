@@ -9,7 +9,7 @@ from collections.abc import Iterable, Iterator
 from types import FunctionType
 from typing import TYPE_CHECKING, Any, TypeVar, overload
 
-from .. import _codecs, _keywords
+from .. import _codecs, _json_string, _keywords
 from .._errors import BatchRefused
 from .._function import (
     DECLARED,
@@ -133,6 +133,7 @@ class _Calls(_Results, _Queries, _LimitCalls, _Streaming):
         """
         if type(function) is str:
             content = payload if type(payload) is bytes else _codecs.encode(payload)
+            mark = _json_string.entries(payload, content)
             if returns is DECLARED:
                 returns = bytes
             elif isinstance(returns, (Function, FunctionType)):
@@ -140,10 +141,13 @@ class _Calls(_Results, _Queries, _LimitCalls, _Streaming):
         else:
             target = target_of(function)
             function, content = target.name, target.encode(payload)
+            mark = target.mark(payload, content)
             returns = result_type(returns, target.returns)
             target.complete(options, durable=False)
         if self._middleware:
             self._prepare(function, options)
+        if mark:
+            options["metadata"] = {**(options.get("metadata") or {}), **mark}
         decode = None if returns is bytes else _codecs.decoder(returns)
         individual = options and not _options.SHARED.issuperset(options)
         special = individual or self._tracing or self._stand_in or decode is io.BytesIO
@@ -216,7 +220,7 @@ class _Calls(_Results, _Queries, _LimitCalls, _Streaming):
         with self._span("enqueue", target.name, options):
             task = _options.enqueue_task(target.name, options)
             _mistakes.check_pipe(target, task)
-            id = await transport.enqueue(task, target.encode(payload), bool(options))
+            id = await transport.enqueue(task, target.encode_for(task, payload), bool(options))
         return target.task_id(id)
 
     async def enqueue_many(self, tasks: Iterable[Step[R]]) -> list[TaskId[R]]:
@@ -295,7 +299,7 @@ class _Calls(_Results, _Queries, _LimitCalls, _Streaming):
         with self._span("enqueue", target.name, options):
             task = _options.enqueue_task(target.name, options)
             _mistakes.check_pipe(target, task)
-            return await self._transport().run(task, target.encode(payload), returns)
+            return await self._transport().run(task, target.encode_for(task, payload), returns)
 
     @overload
     async def chain(self, steps: Step[R], /, *, id: str | None = None) -> TaskId[R]:

@@ -112,8 +112,8 @@ class Step(Generic[R_co]):
         self._target.complete(options)
         return options
 
-    def _content(self) -> _codecs.Content:
-        return b"" if self.payload is None else self._target.encode(self.payload)
+    def _with_content(self, task: pb.EnqueueTask) -> tuple[pb.EnqueueTask, _codecs.Content]:
+        return task, b"" if self.payload is None else self._target.encode_for(task, self.payload)
 
 
 AnyStep: TypeAlias = Union[Step[Any], AnyFunction]
@@ -135,7 +135,7 @@ def chain(given: Sequence[AnyStep], id: str | None) -> Graph:
             if after != After():
                 raise ValueError(f"step {number} has an after: leave it out, or use enqueue")
             after = After(graph[-1][0].task_id, pipe=step.payload is None)
-        graph.append((_task(step, own, after), step._content()))
+        graph.append(step._with_content(_task(step, own, after)))
     return graph
 
 
@@ -154,9 +154,10 @@ def map_join(each: AnyStep, items: Iterable[object], join: AnyStep, id: str | No
                 f"the join would wait for more than {_after.MAX_DEPENDENCIES} tasks: "
                 "join groups of them, and then the groups"
             )
-        graph.append((_task(each, f"{id}.{number}", first), each._target.encode(item)))
+        task = _task(each, f"{id}.{number}", first)
+        graph.append((task, each._target.encode_for(task, item)))
     after = dataclasses.replace(after, ids=[*(task.task_id for task, _ in graph), *after.ids])
-    return [*graph, (_task(join, id, after), join._content())]
+    return [*graph, join._with_content(_task(join, id, after))]
 
 
 def step_of(step: Any) -> Step[Any]:
@@ -172,7 +173,7 @@ def single(given: AnyStep) -> Step[Any]:
 def task_of(step: Step[Any]) -> tuple[pb.EnqueueTask, _codecs.Content]:
     task = _options.enqueue_task(step.function, step.options)
     _mistakes.check_pipe(step._target, task)
-    return task, step._content()
+    return step._with_content(task)
 
 
 def _unchained(last: Step[Any]) -> list[Step[Any]]:

@@ -111,6 +111,8 @@ class _Streaming(_Base):
 
         async def call(deliver: Deliver) -> bytes:
             self._prepare(target.name, options)
+            if mark := target.mark(payload, content):
+                options["metadata"] = {**(options.get("metadata") or {}), **mark}
             with self._span("submit", target.name, options):
                 return await self._transport().stream_call(target.name, content, options, deliver)
 

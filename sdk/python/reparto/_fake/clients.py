@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Any, TypeVar, overload
 
-from .. import _codecs, _interception
+from .. import _codecs, _interception, _json_string
 from .._client.base import _Base
 from .._client.client import Client
 from .._client.info import State, time_of
@@ -77,7 +77,9 @@ class _Recorder:
                     submitted=record.submitted,
                     key=record.task.key,
                     priority=record.task.priority,
-                    metadata=dict(record.task.metadata),
+                    metadata={
+                        k: v for k, v in record.task.metadata.items() if k != _json_string.KEY
+                    },
                     run_at=time_of(record.task.run_at),
                     after=tuple(record.task.after.task_ids),
                     manual=record.task.manual,

@@ -2,6 +2,7 @@
 
 import os
 
+from .. import _json_string
 from ..v1 import task_pb2 as pb
 from ..v1 import worker_pb2
 from . import limits
@@ -21,6 +22,9 @@ def begin_again(tasks: Tasks, record: Record, request: worker_pb2.BeginAgain) ->
     record.journal, record.journal_bytes = [], 0
     record.steps_overlapped = False
     record.key_seed, record.later_payload = os.urandom(16), request.payload
+    record.task.metadata.pop(_json_string.KEY, None)
+    if request.payload_mark:
+        record.task.metadata[_json_string.KEY] = request.payload_mark
     if not limits.has_own_limit(record.request):
         record.time_to_live, record.skipped = limits.time_to_live(record.request), 0
     record.task.has_saves, record.task.failed_attempts = True, 0

@@ -101,12 +101,14 @@ class AssignTask(_message.Message):
     def __init__(self, task_id: _Optional[str] = ..., attempt: _Optional[int] = ..., token: _Optional[int] = ..., function: _Optional[str] = ..., payload: _Optional[bytes] = ..., metadata: _Optional[_Mapping[str, str]] = ..., time_remaining_ms: _Optional[int] = ..., attempt_remaining_ms: _Optional[int] = ..., payload_download: _Optional[_Union[_payload_pb2.Download, _Mapping]] = ..., upload_result: bool = ..., inputs: _Optional[_Iterable[_Union[_task_pb2.Input, _Mapping]]] = ..., steps: _Optional[_Iterable[_Union[Step, _Mapping]]] = ..., takes_output: bool = ..., key: _Optional[str] = ..., priority: _Optional[int] = ..., last_attempt: bool = ..., counted_attempt: _Optional[int] = ..., takes_saves: bool = ..., journal: _Optional[_Iterable[bytes]] = ..., journal_outdated: bool = ..., signals: _Optional[_Iterable[_Union[Signal, _Mapping]]] = ..., next_page: _Optional[bytes] = ..., repeat_failed: bool = ..., repeat_steps: _Optional[_Iterable[str]] = ..., key_seed: _Optional[bytes] = ..., owner: _Optional[str] = ..., enqueue_time_us: _Optional[int] = ...) -> None: ...
 
 class BeginAgain(_message.Message):
-    __slots__ = ["payload", "undelivered"]
+    __slots__ = ["payload", "payload_mark", "undelivered"]
     PAYLOAD_FIELD_NUMBER: _ClassVar[int]
+    PAYLOAD_MARK_FIELD_NUMBER: _ClassVar[int]
     UNDELIVERED_FIELD_NUMBER: _ClassVar[int]
     payload: bytes
+    payload_mark: str
     undelivered: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, payload: _Optional[bytes] = ..., undelivered: _Optional[_Iterable[str]] = ...) -> None: ...
+    def __init__(self, payload: _Optional[bytes] = ..., undelivered: _Optional[_Iterable[str]] = ..., payload_mark: _Optional[str] = ...) -> None: ...
 
 class CancelTask(_message.Message):
     __slots__ = ["elsewhere", "reason", "task_id", "token"]

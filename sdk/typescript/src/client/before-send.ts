@@ -1,4 +1,5 @@
 import { integer, string, strings } from "../check.js";
+import { MARK, withMark } from "../json-string.js";
 
 /** A task that a client is about to send. */
 export interface OutgoingTask {
@@ -26,9 +27,9 @@ export function beforeSendOf(given: BeforeSend | readonly BeforeSend[] | undefin
     throw new TypeError("invalid beforeSend: pass functions that are not async");
   return (task) => {
     const { metadata, key, priority } = task;
-    const outgoing = { function: task.function, metadata: { ...metadata }, key, priority };
+    const outgoing = { function: task.function, metadata: { ...withMark(metadata, "") }, key, priority };
     for (const hook of hooks) hook(outgoing);
-    task.metadata = strings("metadata", outgoing.metadata);
+    task.metadata = withMark(strings("metadata", outgoing.metadata), metadata[MARK] ?? "");
     task.key = string("key", outgoing.key);
     task.priority = integer("priority", outgoing.priority, 0, 5);
   };

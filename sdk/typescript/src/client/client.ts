@@ -12,6 +12,7 @@ import {
   type StreamTask,
   type Task,
 } from "../gen/reparto/v1/task_pb.js";
+import { marked } from "../json-string.js";
 import type { Logger } from "../log.js";
 import { schemaOf } from "../schema.js";
 import { milliseconds, unlessPassed } from "../time.js";
@@ -156,7 +157,7 @@ export class Client {
         if (!tracing) return stream.submit(task, options, parserOf(fn));
         return tracedSubmit(tracing, task, () => stream.submit(task, options, parserOf(fn)));
       }
-      const request = submitRequest(fn, options);
+      const request = marked(submitRequest(fn, options), fn, payload);
       beforeSend?.(request);
       const send = () => this.#submitCall.submit(request, payload, options, parserOf(fn));
       return tracing ? tracedSubmit(tracing, request, send) : send();
@@ -202,6 +203,7 @@ export class Client {
     checkNames.enqueue(options, this.#logger);
     const task = enqueueTask(fn, options, this.#logger);
     const payload = payloadOf(fn, input);
+    marked(task, fn, payload);
     await this.#sending([{ task }], () => this.#enqueuer.one(task, payload, options.signal));
     return task.taskId;
   }
@@ -302,9 +304,11 @@ export class Client {
     checkNames.run(options, this.#logger);
     const waitMs = waitOf(options);
     const task = enqueueTask(fn, options, this.#logger);
+    const payload = payloadOf(fn, input);
+    marked(task, fn, payload);
     const finished = await this.#sending([{ task }], async () => {
       await this.#enqueuer.storing.before(task, options.signal);
-      await this.#contents.attach(task, payloadOf(fn, input), options.signal);
+      await this.#contents.attach(task, payload, options.signal);
       return this.#waiter.wait({ taskId: task.taskId, task, waitMs }, options.signal);
     });
     return this.#contents.resultOf(finished, options.signal, parserOf(fn));

@@ -4,6 +4,7 @@ import { v7 as newId } from "uuid";
 import { quote } from "../check.js";
 import { EMPTY, type Data, type TypedFunction } from "../content.js";
 import type { EnqueueTask } from "../gen/reparto/v1/task_pb.js";
+import { marked } from "../json-string.js";
 import type { Logger } from "../log.js";
 import { afterOf, enqueueTask, MAX_DEPENDENCIES, payloadOf } from "./convert.js";
 import { checkNames } from "./names.js";
@@ -61,7 +62,8 @@ export function mapJoin(
         `the join would wait for more than ${MAX_DEPENDENCIES} tasks: join groups of them, and then the groups`,
       );
     const { task } = node({ ...first, id: `${last}.${graph.length + 1}` });
-    graph.push({ task, payload: payloadOf(first.function, input) });
+    const payload = payloadOf(first.function, input);
+    graph.push({ task: marked(task, first.function, payload), payload });
   }
   const ids = [...graph.map(({ task }) => task.taskId), ...further.ids];
   return [...graph, node({ ...second, id: last, after: { ...further, ids } })];
@@ -87,8 +89,7 @@ function lastId(last: StepOptions<unknown>, id: string | undefined): string {
 }
 
 function node({ function: fn, input, ...options }: StepOptions<unknown>, logger?: Logger): Graph[number] {
-  return {
-    task: enqueueTask(fn, options, logger),
-    payload: input === undefined ? EMPTY : payloadOf(fn, input),
-  };
+  const task = enqueueTask(fn, options, logger);
+  const payload = input === undefined ? EMPTY : payloadOf(fn, input);
+  return { task: marked(task, fn, payload), payload };
 }

@@ -3,6 +3,7 @@ import { v7 as newId } from "uuid";
 import { string } from "../check.js";
 import { encode, type Data, type TypedFunction } from "../content.js";
 import { EnqueueTaskSchema } from "../gen/reparto/v1/task_pb.js";
+import { marked } from "../json-string.js";
 import { onlyNames } from "../names.js";
 import { tracingOf, type Tracing } from "../tracing.js";
 import { enqueueTask, payloadOf } from "./convert.js";
@@ -39,7 +40,9 @@ export function outboxRow<Read = Data, In = Read>(
 ): OutboxRow {
   const tracing = tracingOf(options?.tracing);
   checkNames.enqueue(tracing ? ({ ...options, tracing: undefined } as EnqueueOptions) : options);
-  return rowOf({ task: enqueueTask(fn, options), payload: payloadOf(fn, input) }, tracing);
+  const task = enqueueTask(fn, options);
+  const payload = payloadOf(fn, input);
+  return rowOf({ task: marked(task, fn, payload), payload }, tracing);
 }
 
 export interface OutboxGraphOptions {

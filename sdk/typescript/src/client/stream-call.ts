@@ -7,6 +7,7 @@ import { Content, type Returning } from "../content.js";
 import { fromCall, isBreak, NoVerdict, TaskFailed, TaskFateUnknown } from "../errors.js";
 import { flag } from "../flag.js";
 import { TaskService, type SubmitRequest, type SubmitResponse } from "../gen/reparto/v1/task_pb.js";
+import { marked } from "../json-string.js";
 import { schemaOf } from "../schema.js";
 import { milliseconds } from "../time.js";
 import { CallStream, type Deliver } from "./call-stream.js";
@@ -59,7 +60,7 @@ function requestOf(fn: string | Returning<unknown>, input: unknown, options: Sub
   const payload = payloadOf(fn, input);
   if (!(payload instanceof Uint8Array))
     throw new TypeError(`a call that streams can't upload a Blob: pass its bytes, ${otherwise}`);
-  return Object.assign(submitRequest(fn, options), { taskId: "", payload });
+  return Object.assign(marked(submitRequest(fn, options), fn, payload), { taskId: "", payload });
 }
 
 class StreamCall {

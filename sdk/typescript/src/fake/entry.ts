@@ -13,11 +13,13 @@ import {
   type TaskStep,
 } from "../gen/reparto/v1/task_pb.js";
 import type { Suspend } from "../gen/reparto/v1/worker_pb.js";
+import { MARK } from "../json-string.js";
 import type { Pipe } from "./pipe.js";
 
 const DAY_MS = 86_400_000;
 export const DEFAULT_LIFE_MS = 7 * DAY_MS;
-const TRACE_KEYS = ["traceparent", "tracestate"];
+/** The keys of metadata in which a repeat of a task may differ. */
+const IGNORED_KEYS = ["traceparent", "tracestate", MARK];
 
 /** One task of the fake. The `Ledger` changes it. */
 export class Entry {
@@ -200,7 +202,7 @@ export function msOf(duration: Duration | undefined): number {
 
 function contentOf({ function: name, key, metadata, onFinish, after, manual }: EnqueueTask): string {
   const sorted = (pairs = {}) => Object.entries(pairs).sort(([a], [b]) => (a < b ? -1 : 1));
-  const own = sorted(metadata).filter(([name]) => !TRACE_KEYS.includes(name));
+  const own = sorted(metadata).filter(([name]) => !IGNORED_KEYS.includes(name));
   return JSON.stringify([name, key, own, onFinish?.function, sorted(onFinish?.metadata), after, manual]);
 }
 

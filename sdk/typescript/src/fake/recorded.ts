@@ -1,6 +1,7 @@
 import { timestampDate } from "@bufbuild/protobuf/wkt";
 import { nameOfState, type TaskState } from "../client/info.js";
 import { Content } from "../content.js";
+import { withMark } from "../json-string.js";
 import { msOf, type Entry } from "./entry.js";
 
 /** A task that a `FakeClient` has accepted. `text`, `json` and `bytes` return its payload. */
@@ -37,7 +38,7 @@ export class RecordedTask extends Content {
     this.unique = spec.unique;
     this.priority = task.priority;
     this.maxAttempts = task.maxAttempts;
-    this.metadata = { ...task.metadata };
+    this.metadata = { ...withMark(task.metadata, "") };
     this.delay = msOf(spec.delay);
     this.runAt = task.runAt && timestampDate(task.runAt);
     this.after = [...(task.after?.taskIds ?? [])];

@@ -24,6 +24,7 @@ import {
   type Saved,
   type Suspend,
 } from "../gen/reparto/v1/worker_pb.js";
+import { withMark } from "../json-string.js";
 import type { LastRecord } from "../worker/steps/journal.js";
 import { digestOf } from "../worker/steps/matching.js";
 import { earlierOf } from "../worker/steps/polls.js";
@@ -198,7 +199,7 @@ export class Runs {
     };
   }
 
-  #beginAgain(entry: Entry, { payload, undelivered }: BeginAgain): Saved {
+  #beginAgain(entry: Entry, { payload, payloadMark, undelivered }: BeginAgain): Saved {
     if (payload.length > this.maxPayload)
       throw refusal(
         Code.InvalidArgument,
@@ -220,6 +221,7 @@ export class Runs {
     const { task } = entry;
     entry.firstSavedIn = Math.min(entry.firstSavedIn, task.attempt);
     task.begunAgain++;
+    task.metadata = withMark(task.metadata, payloadMark);
     Object.assign(task, {
       hasSaves: true,
       failedAttempts: 0,

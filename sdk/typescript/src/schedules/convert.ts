@@ -6,6 +6,7 @@ import { dateOf, nameOf, nameOfState } from "../client/info.js";
 import { flag } from "../flag.js";
 import * as wire from "../gen/reparto/v1/schedule_pb.js";
 import type { EnqueueTask } from "../gen/reparto/v1/task_pb.js";
+import { marked } from "../json-string.js";
 import { milliseconds } from "../time.js";
 import { checkSchedule, checkTask } from "./names.js";
 import type { Schedule, ScheduledTask, ScheduleInfo, ScheduleRun, Timing } from "./schedule.js";
@@ -59,7 +60,7 @@ async function taskOf(given: ScheduledTask<unknown>): Promise<EnqueueTask> {
   if (given.input === undefined) return task;
   const payload = payloadOf(given.function, given.input);
   return {
-    ...task,
+    ...marked(task, given.function, payload),
     payload: payload instanceof Blob ? new Uint8Array(await payload.arrayBuffer()) : payload,
   };
 }

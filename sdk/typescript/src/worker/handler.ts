@@ -3,6 +3,7 @@ import { Content, type Data, type Source, type Returning } from "../content.js";
 import { messageOf } from "../causes.js";
 import { type Reason } from "../errors.js";
 import type { AssignTask } from "../gen/reparto/v1/worker_pb.js";
+import { withMark } from "../json-string.js";
 import { describeMisfit } from "../misfit.js";
 import { Fail } from "./fail.js";
 import { ofSdk } from "./failure-log.js";
@@ -72,7 +73,7 @@ export class Task<T = unknown> extends Content<T> {
     this.function = assigned.function;
     this.attempt = assigned.attempt;
     this.lastAttempt = assigned.lastAttempt ?? false;
-    this.metadata = assigned.metadata;
+    this.metadata = withMark(assigned.metadata, "");
     this.key = assigned.key ?? "";
     this.priority = assigned.priority ?? 3;
     this.owner = assigned.owner ?? "";

@@ -4,6 +4,7 @@ import { create } from "@bufbuild/protobuf";
 import { payloadOf } from "../../client/convert.js";
 import { Content, EMPTY } from "../../content.js";
 import { BeginAgainSchema } from "../../gen/reparto/v1/worker_pb.js";
+import { markOf } from "../../json-string.js";
 import { converting } from "./errors.js";
 import type { RunHost, SaveRequest } from "./host.js";
 
@@ -28,6 +29,7 @@ export class NextLife {
     const payload = data instanceof Blob ? new Uint8Array(await data.arrayBuffer()) : data;
     const parse = this.host.typed?.input;
     if (parse) (await Content.validate(new Content(payload, parse))).json();
-    return { beginAgain: create(BeginAgainSchema, { payload, undelivered: this.undelivered }) };
+    const payloadMark = markOf(this.host.typed ?? "", payload);
+    return { beginAgain: create(BeginAgainSchema, { payload, payloadMark, undelivered: this.undelivered }) };
   }
 }

@@ -6,6 +6,7 @@ import type { Returning } from "../../content.js";
 import { flag } from "../../flag.js";
 import type { EnqueueTask } from "../../gen/reparto/v1/task_pb.js";
 import { ChildSchema, type Saved, type Suspend } from "../../gen/reparto/v1/worker_pb.js";
+import { marked } from "../../json-string.js";
 import { Fail } from "../fail.js";
 import type { ChildOptions } from "./api.js";
 import type { Call } from "./call.js";
@@ -93,7 +94,7 @@ export class Starts {
     const names = new Map<EnqueueTask, string>();
     for (const [name, { payload, error }] of fresh) {
       if (!payload) throw error;
-      const task = { ...enqueueTask(fn, options), taskId: "", freshId: false, payload };
+      const task = { ...marked(enqueueTask(fn, options), fn, payload), taskId: "", freshId: false, payload };
       if (task.manual && typeof fn !== "string")
         task.metadata = { "answer-format": "json", ...task.metadata };
       this.run.host.beforeSend?.(task);

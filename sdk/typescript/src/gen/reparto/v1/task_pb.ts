@@ -68,6 +68,9 @@ export type SubmitRequest = Message<"reparto.v1.SubmitRequest"> & {
   /**
    * Passed to the worker with the task. At most 64 entries and 16 KiB. Keys that begin with
    * rpc:reparto- are reserved.
+   * A sender that has encoded a value as a JSON string marks the payload with the entry reparto-json-string. Its
+   * value is the payload's CRC-32 (IEEE) as a decimal number, and a receiver ignores a mark that does not match.
+   * That entry does not count as content when two tasks with one ID are compared.
    *
    * @generated from field: map<string, string> metadata = 5;
    */

@@ -1,0 +1,35 @@
+package typed_test
+
+import (
+	"context"
+	"errors"
+	"testing"
+
+	"reparto/client"
+	"reparto/repartotest"
+	"reparto/worker"
+	"reparto/worker/typed"
+)
+
+// The tests of the SDKs for Python and TypeScript expect the same mark for "Ada".
+const markKey, markOfAda = "reparto-json-string", "3100888287"
+
+func TestEnqueue_Text_HasAMarkThatNoRepeatNeeds(t *testing.T) {
+	ctx, c := t.Context(), repartotest.Start(t).Client()
+	own := map[string]string{"tenant": "7"}
+	_, marked := typed.Define[string, string]("greet").Enqueue(ctx, c, "Ada", client.DurableTask{ID: "t", Metadata: own})
+	_, plain := c.Enqueue(ctx, client.DurableTask{ID: "t", Function: "greet", Payload: []byte(`"Ada"`), Metadata: own})
+	info, err := c.Get(ctx, "t")
+	if err = errors.Join(marked, plain, err); err != nil || info.Metadata[markKey] != markOfAda || len(own) != 1 {
+		t.Errorf("got the metadata %v, and %v; the caller's map is %v", info.Metadata, err, own)
+	}
+}
+
+func TestSubmit_Text_HandlerSeesNoMark(t *testing.T) {
+	b, count := repartotest.Start(t), typed.Define[string, int]("count")
+	entries := func(_ context.Context, task worker.Task, _ string) (int, error) { return len(task.Metadata), nil }
+	b.Work(count.Handlers(entries), worker.Options{})
+	if n, err := count.Submit(t.Context(), b.Client(), "Ada", client.Task{}); n != 0 || err != nil {
+		t.Errorf("got %d entries, and %v", n, err)
+	}
+}

@@ -18,3 +18,6 @@ s/features: \["cluster-views"/&, "0.12"/
 # The upgrade step for Go's KeepFailures, without which the helpers of many other tests would not compile.
 /worker\.Options\{|Run\{/ s/KeepFailures: ([a-z.]+)/RepeatFailures: !\1/
 s/(run|options)\.KeepFailures = /\1.RepeatFailures = !/
+
+# The upgrade step for a poller in Python's test_replay.py, which would snooze for ever.
+s/(ctx\.step\("poll", effects\.of\("poll", 1\))\)/\1, decision=False)/

@@ -382,7 +382,9 @@ async def maps_in_threads(steps):
 )
 async def test_one_retry_repeats_all_collected_failures(app, effects, collect):
     async def main(ctx: Context) -> None:
-        await collect([partial(ctx.step, f"{i}", effects.of(i, 1), decision=False) for i in range(12)])
+        await collect(
+            [partial(ctx.step, f"{i}", effects.of(i, 1), decision=False) for i in range(12)]
+        )
 
     await run_with_retries(app, main, max_attempts=2)
     assert set(effects.values()) == {2}

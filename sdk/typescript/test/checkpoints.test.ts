@@ -71,10 +71,10 @@ test.each([true, false])("a total gets a warning only if it counts twice: %s", a
   );
 });
 
-test("a poller with a cursor and another step in each round gets past its failure, with a warning", async () => {
+test("a poller with a cursor and one name keeps its failure, and the log names the cure", async () => {
   const fx = new Effects();
   const run = simulate(async ({ checkpoint, saved, step, sleep }) => {
-    for (let n = (await saved<number>("n")) ?? 0; ; n++) {
+    for (let n = (await saved<number>("n")) ?? 0; n < 3; n++) {
       if (
         await step(
           "poll",
@@ -90,6 +90,6 @@ test("a poller with a cursor and another step in each round gets past its failur
       await sleep(`nap/${n}`, 100);
     }
   });
-  expect([await run.run(), fx.done.length]).toEqual(["3", 4]);
-  expect(run.warnings[0]).toContain('"poll" runs again');
+  expect([await run.run(), fx.done.length]).toEqual(["", 1]);
+  expect(run.warnings[0]).toMatch(/"poll".*add the round to the step's name/);
 });

@@ -59,7 +59,10 @@ class Host:
 
     def note_flaw(self, kind: str, message: str) -> None:
         """Report a mistake in the handler: it fails a fake's check, and is a warning elsewhere."""
-        (self.observer.note_flaw if self.observer else self.warn)(kind, message)
+        if self.observer:
+            self.observer.note_flaw(kind, message)
+        else:
+            self.warn(kind, message)
 
     def warn(self, kind: str, message: str, *, again: bool = False) -> None:
         """Warn once for each function and kind, or `again`."""

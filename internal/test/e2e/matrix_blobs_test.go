@@ -74,7 +74,7 @@ func (m *matrix) checkBlobs() {
 		}
 		return known, nil
 	}})
-	found, err := search.Collect(m.t.Context(), false)
+	found, err := search.Collect(m.t.Context(), payloads.CollectOptions{})
 	if err != nil || found.Deleted < int64(m.left) || found.Kept == 0 {
 		m.t.Errorf("a later search of the blob store finds %+v, %v; want at least the %d uploads that were left", found, err, m.left)
 	}

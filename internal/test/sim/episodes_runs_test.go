@@ -141,7 +141,7 @@ func TestCleanUp_HandlerOutlastsItsRun_WaitsForIt(t *testing.T) {
 		"bulk":         {2, stubborn, purge, outlasts},
 		"expiry":       {1, stubborn, func(*episode) { time.Sleep(9 * time.Second) }, outlasts},
 		"crash":        {1, stubborn, crash, outlasts},
-		"lost worker":  {1, stubborn, loseWorker, time.Second},
+		"lost worker":  {1, stubborn, loseWorker, 20 * time.Second}, // the claim window
 		"for ever":     {1, script{Takes: time.Hour, Outlasts: 2 * cleanUpPatience}, cancel, cleanUpPatience},
 		"child":        {2, script{Moves: []move{childMove(callChild, "book", plain, stubborn)}}, cancel, outlasts},
 	} {

@@ -58,6 +58,7 @@ func TestCluster_ResultDuringSeparation_CountsAfterTheAdoption(t *testing.T) {
 func TestCluster_BalancerIsKilled_TasksKeepTheirHistory(t *testing.T) {
 	play(t, func(s *scene) {
 		s.options.Dispatch.Heartbeat, s.options.Dispatch.Balance.MaxLostDurable = time.Second, 4
+		s.options.Dispatch.ClaimWindow = time.Second
 		a := s.balancer(0)
 		s.options.Dispatch.Balance.MaxDurableTasks = 5
 		b := s.balancer(1)

@@ -49,7 +49,12 @@ export class Stage {
       { ...agent, work: ["chat*"], submit: ["*"] },
     ]);
     this.balancer = await startBalancer({
-      args: [`--http-origin=${this.origin}`, `--auth=${auth}`, "--reconnect-window=1ms", "--claim-window=1ms"],
+      args: [
+        `--http-origin=${this.origin}`,
+        `--auth=${auth}`,
+        "--reconnect-window=1ms",
+        "--claim-window=1ms",
+      ],
     });
     this.#cleanups.push(() => this.balancer.stop());
     this.alice = this.clientOf("alice");

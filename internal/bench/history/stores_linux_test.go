@@ -46,7 +46,7 @@ func openFile(b *testing.B) *store {
 func openPostgres(b *testing.B, statements ...string) *store {
 	server := servers.SharedPostgres(b)
 	url := server.Database(b)
-	_, err := postgres.Migrate(b.Context(), url, postgres.MigrateOptions{DropOlderIndexes: true})
+	_, err := postgres.Migrate(b.Context(), url, postgres.MigrateOptions{})
 	check(b, err)
 	conn, err := pgx.Connect(b.Context(), url)
 	check(b, err)

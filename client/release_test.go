@@ -210,19 +210,27 @@ func TestEnqueue_BalancerIsUpgraded_Succeeds(t *testing.T) {
 func TestEnqueue_BalancerIsReplacedByAnOldOne_IsRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		v := startVersioned(t, thisRelease)
-		if err := v.enqueue(t); err != nil {
-			t.Fatal(err)
+		for range 2 {
+			if err := v.enqueue(t); err != nil {
+				t.Fatal(err)
+			}
+			v.replace(t, oldRelease)
+			wantTooOld(t, v.enqueue(t))
+			v.replace(t, thisRelease)
 		}
-		v.server.Stop()
-		synctest.Wait()
-		v.start(oldRelease)
-		// This call is not checked, and makes the connection ready again.
-		method := pb.AdminService_GetServerInfo_FullMethodName
-		if err := v.Invoke(t.Context(), method, &pb.GetServerInfoRequest{}, &pb.GetServerInfoResponse{}); err != nil {
-			t.Fatal(err)
-		}
-		wantTooOld(t, v.enqueue(t))
 	})
+}
+
+func (v *versioned) replace(t *testing.T, info *pb.GetServerInfoResponse) {
+	t.Helper()
+	v.server.Stop()
+	synctest.Wait()
+	v.start(info)
+	// This call is not checked, and makes the connection ready again.
+	method := pb.AdminService_GetServerInfo_FullMethodName
+	if err := v.Invoke(t.Context(), method, &pb.GetServerInfoRequest{}, &pb.GetServerInfoResponse{}); err != nil {
+		t.Fatal(err)
+	}
 }
 
 func TestCheck_ConcurrentAndLaterCalls_ShareOneQuestion(t *testing.T) {

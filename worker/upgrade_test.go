@@ -45,6 +45,31 @@ func TestRun_OldBalancer_RegistersOnceItIsUpgraded(t *testing.T) {
 	})
 }
 
+func TestRun_MeetsAnOldBalancerAgain_LogsItAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newBalancer(t)
+		b.admin.old.Store(true)
+		var log bytes.Buffer
+		w := start(t, b, Handlers{"echo": echo}, Options{Log: slog.New(slog.NewTextHandler(&log, nil))})
+		b.wantNoRegistration(t, 5*time.Second)
+		b.admin.old.Store(false)
+		k := b.accept(t)
+		k.assign("echo", 1)
+		k.answer()
+		b.admin.old.Store(true)
+		k.end <- errBroken
+		b.wantNoRegistration(t, 5*time.Second)
+		b.admin.old.Store(false)
+		k = b.accept(t)
+		w.stop()
+		k.closeNormally()
+		w.wantNil()
+		if got := strings.Count(log.String(), feature.TooOld); got != 2 {
+			t.Errorf("it is logged %d times:\n%s", got, &log)
+		}
+	})
+}
+
 func TestRun_StoppedAtAnOldBalancer_ReturnsAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBalancer(t)

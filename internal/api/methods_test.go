@@ -31,3 +31,21 @@ func TestCallMethod_NoAnswer_ReturnsJustBeforeTheDeadline(t *testing.T) {
 		}
 	})
 }
+
+func TestCallMethod_WithAnID_WaitsAsLongAsItsCaller(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d, err := dispatch.Open(dispatch.Options{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer d.Close()
+		timeout := 2 * d.Limits().DefaultTimeout
+		ctx, cancel := context.WithTimeout(t.Context(), timeout)
+		defer cancel()
+		began := time.Now()
+		err = New(d, Options{}).CallMethod(ctx, &MethodCall{Method: "/a.B/C", Metadata: map[string][]string{"reparto-task-id": {"a"}}})
+		if took := time.Since(began); status.Code(err) != codes.DeadlineExceeded || took != timeout-deadlineMargin {
+			t.Errorf("%v after %v, want DeadlineExceeded just before %v", err, took, timeout)
+		}
+	})
+}

@@ -121,7 +121,10 @@ func TestOverdue_HandlerHangsUntilTheDeadline_TaskExpires(t *testing.T) {
 
 func TestOverdue_HandlerEnds_RetryStarts(t *testing.T) {
 	for name, end := range map[string]func(*overdueScene){
-		"by a failure":    func(s *overdueScene) { fail(s.slow, s.first, task.Failure{Reason: task.ReasonCancelled}) },
+		"by a failure": func(s *overdueScene) {
+			s.slow.Drain() // the retry goes to the other worker
+			fail(s.slow, s.first, task.Failure{Reason: task.ReasonCancelled})
+		},
 		"with its worker": func(s *overdueScene) { s.slow.Detach(ErrBroken) },
 	} {
 		t.Run(name, func(t *testing.T) {

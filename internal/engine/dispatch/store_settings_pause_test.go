@@ -78,6 +78,27 @@ func TestPause_EndsJustBeforeTheDeadline_TimeToLiveBeginsAgain(t *testing.T) {
 	}
 }
 
+func TestPause_BeginsAndEndsAtAnotherBalancer_TimeToLiveBeginsAgain(t *testing.T) {
+	withPausedBacklog(t, func(t *testing.T, b *pausedBacklog) {
+		b.pause(false)
+		time.Sleep(59 * time.Minute)
+		shared := newStore()
+		other := open(t, Options{Store: shared})
+		for _, paused := range []bool{true, false} {
+			if _, err := other.PauseFunction(t.Context(), "f", paused); err != nil {
+				t.Fatal(err)
+			}
+		}
+		settings, err := shared.Settings(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		b.d.applySettings(settings, b.d.committer.settingChanges)
+		b.wantAfter(59*time.Minute, pausedTasks)
+		b.wantAfter(2*time.Minute, 0)
+	})
+}
+
 func TestPause_TaskStartsAfterwards_WorkerGetsTheNewDeadline(t *testing.T) {
 	withPausedBacklog(t, func(t *testing.T, b *pausedBacklog) {
 		time.Sleep(59 * time.Minute)

@@ -66,17 +66,19 @@ func TestCollect_ObjectsOfSeveralStores_DeletesOnlyItsOwn(t *testing.T) {
 }
 
 func TestCollect_UnfinishedUploadOfAnotherStore_GoesOnlyOnRequest(t *testing.T) {
-	p := open(t)
-	key := newKey(time.Now().Add(-26*time.Hour), "begun", "", otherTag)
-	o := blob.Object{Key: key, Size: blob.PartSize + 1, Parts: [][32]byte{{}, sha256.Sum256([]byte("x"))}}
-	up, err := p.store.Upload(t.Context(), o, "", time.Hour)
-	if err != nil {
-		t.Fatal(err)
-	}
-	blobtest.Put(t.Context(), t, up.Parts[1], strings.NewReader("x"), 1)
-	for deleted, foreign := range []bool{false, true} {
-		if c, err := p.Collect(t.Context(), CollectOptions{Foreign: foreign}); err != nil || c.Deleted != int64(deleted) {
-			t.Errorf("foreign %t: %+v, %v", foreign, c, err)
+	for _, tag := range []string{otherTag, ""} {
+		p := open(t)
+		key := newKey(time.Now().Add(-26*time.Hour), "begun", "", tag)
+		o := blob.Object{Key: key, Size: blob.PartSize + 1, Parts: [][32]byte{{}, sha256.Sum256([]byte("x"))}}
+		up, err := p.store.Upload(t.Context(), o, "", time.Hour)
+		if err != nil {
+			t.Fatal(err)
+		}
+		blobtest.Put(t.Context(), t, up.Parts[1], strings.NewReader("x"), 1)
+		for deleted, foreign := range []bool{false, true} {
+			if c, err := p.Collect(t.Context(), CollectOptions{Foreign: foreign}); err != nil || c.Deleted != int64(deleted) {
+				t.Errorf("tag %q, foreign %t: %+v, %v", tag, foreign, c, err)
+			}
 		}
 	}
 }

@@ -95,7 +95,7 @@ class TaskService:
     ) -> pb.RetriedDependents | None:
         includes = repair.retry.include_dependents
         if repair.dry_run or not _is_retryable(top):
-            retried = [top, *self._tasks.needed_by([top])]
+            retried = [top, *self._tasks.dependencies_of([top])]
         else:
             retried = self._tasks.retry(top)
         cancelled = self._tasks.cancelled_by(retried)
@@ -150,12 +150,12 @@ class TaskService:
         selected = list(filter(_is_retryable, self._select(request.filter)))
         independent = (r for r in selected if not r.task.parent_id or r.task.detached)
         matched = [record for record in independent if record.can_continue]
-        retried = matched + self._tasks.needed_by(matched)
+        retried = matched + self._tasks.dependencies_of(matched)
         included = self._included(retried) if request.include_dependents else []
         chosen = set(matched)
         response = pb.RetryTasksResponse(
             refused=len(selected) - len(matched),
-            dependencies=len(self._tasks.needed_by(matched + included)),
+            dependencies=len(self._tasks.dependencies_of(matched + included)),
             dependents=pb.RetriedDependents(
                 retried=len(included), left=len(self._tasks.cancelled_by(retried)) - len(included)
             ),
@@ -233,7 +233,7 @@ class TaskService:
             for dependent in self._tasks.cancelled_by(retried)
             if all(
                 each in own or each.task.failure.reason != "TASK_CANCELLED"
-                for each in self._tasks.needed_by([dependent])
+                for each in self._tasks.dependencies_of([dependent])
             )
         ]
 

@@ -3,6 +3,7 @@ package e2e
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"strings"
@@ -10,6 +11,7 @@ import (
 	"time"
 
 	"reparto/client"
+	"reparto/client/admin"
 	"reparto/internal/blob/stores"
 	"reparto/internal/blob/transfer"
 	"reparto/internal/engine/payloads"
@@ -53,6 +55,19 @@ func (m *matrix) leaveUpload() {
 	}
 }
 
+// blobTag returns the tag of the first object that a balancer calls its own. All others must have the same.
+func (m *matrix) blobTag(ctx context.Context) (string, error) {
+	for object, err := range admin.New(m.nodes[0].client).Blobs(ctx) {
+		if err != nil {
+			return "", err
+		}
+		if object.TaskID != "" && !object.Foreign {
+			return object.Key[strings.LastIndex(object.Key, "-")+1:][:8], nil
+		}
+	}
+	return "", errors.New("no object has the store's tag")
+}
+
 // checkBlobs searches the blob store as the balancers will do once all objects are old enough.
 // It must find the uploads that were left, and delete nothing that a task needs.
 func (m *matrix) checkBlobs() {
@@ -63,7 +78,7 @@ func (m *matrix) checkBlobs() {
 	}
 	defer store.Close()
 	at := m.nodes[0].client
-	search := payloads.New(store, payloads.Options{Keep: time.Nanosecond, Known: func(ctx context.Context, ids []string) (map[string]bool, error) {
+	search := payloads.New(store, payloads.Options{Keep: time.Nanosecond, Tag: m.blobTag, Known: func(ctx context.Context, ids []string) (map[string]bool, error) {
 		known := map[string]bool{}
 		for _, id := range ids {
 			_, err := at.Get(ctx, id)

@@ -92,7 +92,7 @@ func TestJudge_UnlistedBreak_PassesOnlyIfTheDocsLackItsName(t *testing.T) {
 
 func TestJudge_ReleaseLacksAFolderOfDocs_Fails(t *testing.T) {
 	release := releaseThatTeaches("")
-	delete(release, "docs/reference/any.md")
+	delete(release, strings.Replace("docs/reference/*.md", "*", "any", 1))
 	if _, err := judge(release, sourceThatLists(""), nil, nil); err == nil {
 		t.Error("the names of the reference are unprotected")
 	}

@@ -163,7 +163,7 @@ func TestAdvice_FallbackOfAChildHasFailed_KeepsTheChildFailed(t *testing.T) {
 		})
 		b.want(t, cli.Failed, `.*has gone on without it.*`, "retry", b.childrenOf(t, "order")[0], "--from", "reserve")
 		if from == "" {
-			b.want(t, cli.OK, `.*keeps the failures of these children[^:]*: child\n.*--from child".*child > charge.*`, "retry", "t")
+			b.want(t, cli.OK, `.*keeps the failures of these children[^:]*: child\n[^\n]*clean-ups that have run[^\n]*\nif the task fails again.*`, "retry", "t")
 		} else {
 			b.want(t, cli.OK, `.*`, "retry", "t", "--from", from)
 		}

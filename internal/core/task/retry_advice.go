@@ -233,13 +233,16 @@ func conditionsOfRepeat(name string) string {
 		"Otherwise, if nothing else has done the work of " + name
 }
 
-// culpritAmong returns the name whose error has ended the task, if that is among names. Otherwise it returns the first
-// name, or "" if names is empty.
+// culpritAmong returns the name whose error has ended the task, or the first one if that is unknown. It returns "" if
+// another step has ended the task: the handler has then dealt with these failures, perhaps by a fallback.
 func (h *History) culpritAmong(names []string) string {
-	if len(names) == 0 {
-		return ""
+	switch name := h.FailedIn(); {
+	case slices.Contains(names, name):
+		return name
+	case name == "" && len(names) > 0:
+		return names[0]
 	}
-	return names[max(slices.Index(names, h.FailedIn()), 0)]
+	return ""
 }
 
 // errNeedsName refuses to retry a task with clean-ups without a name.

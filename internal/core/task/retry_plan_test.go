@@ -43,6 +43,29 @@ func TestAdvice_KeptFailure_NamesTheRollbackBeforeTheRepeat(t *testing.T) {
 	}
 }
 
+func TestAdvice_LaterStepHasEndedTheTask_RepeatsNoKeptFailure(t *testing.T) {
+	for step, repeats := range map[string]bool{"ship": false, "s-5": true} {
+		h := longHistory(7, "s")
+		h.Outcome.Failure = &Failure{Reason: "HANDLER_ERROR", Step: step}
+		if advice := strings.Join(h.Advice(), " "); strings.Contains(advice, "--repeat") != repeats {
+			t.Errorf("after a failure in %s, got %q", step, advice)
+		}
+	}
+}
+
+func TestPlan_FromTheFallbackOfAChild_RestartsThatOnlyOnRequest(t *testing.T) {
+	card := Step{Name: "card", Kind: ChildStep, Value: []byte("child"), Seen: 1}
+	saves := &Saves{Steps: []Step{card, {Name: "invoice", Kind: PlainStep}}, Outcomes: map[int]Input{0: {State: Failed}}}
+	for kept, repeat := range [][]string{{"card"}, nil} {
+		h := &History{Record: &Record{State: Failed}, Saves: saves}
+		h.Task = Task{ID: "order", HasSaves: true, Durable: &Durable{}}
+		p, err := h.Plan(Retry{From: "invoice", Repeat: Repeat{Steps: repeat}})
+		if err != nil || len(p.KeptChildren) != kept {
+			t.Errorf("with a repeat of %v, got %+v, %v", repeat, p, err)
+		}
+	}
+}
+
 func TestAdvice_MisfitBesideAKeptChild_RestartsNoChild(t *testing.T) {
 	card := Step{Name: "card", Kind: ChildStep, Value: []byte("child"), Seen: 1}
 	saves := &Saves{Steps: []Step{card, {Name: "invoice", Kind: PlainStep}}, Outcomes: map[int]Input{0: {State: Failed}}}

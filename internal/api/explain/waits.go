@@ -23,6 +23,8 @@ func explainWaits(x *dispatch.Explanation) string {
 		return explainLine(x)
 	case waits.Has(task.WaitTurn):
 		return "It waits for earlier tasks of its key, which are being read from the store."
+	case waits.Has(task.WaitDependencies) && r.Durable.DefaultTTL && !r.IsCleanUp():
+		return "Its time to live is extended while it waits."
 	case waits.Has(task.WaitDependencies): // explainAfter names them
 		return fmt.Sprintf("It expires at %s.", clock(r.Deadline))
 	case waits.Has(task.HandlerWaits):

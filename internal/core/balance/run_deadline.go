@@ -26,6 +26,12 @@ func (s *State) latestDeadline(now time.Time, e *entry) time.Time {
 	return clock.Later(since.Add(s.opt.MaxTTL), e.task.Deadline)
 }
 
+// outlastDeadline is for a task whose deadline has come. It reports whether that has moved.
+func (s *State) outlastDeadline(now time.Time, e *entry) bool {
+	return s.outlastAttempt(now, e) || s.outlastChildren(now, e) || s.outlastDependencies(now, e) ||
+		s.Resumes.outlast(now, e)
+}
+
 // outlastWait moves the deadline of e beyond a wait that ends at this time, as far as it may.
 func (s *State) outlastWait(now time.Time, e *entry, end time.Time) {
 	renewed := clock.Sooner(end.Add(e.task.Durable.TTL), s.latestDeadline(now, e))
@@ -101,6 +107,17 @@ func (s *State) outlastChildren(now time.Time, e *entry) bool {
 	} else {
 		s.waitFor(e, e.waitsFor, e.task.Deadline)
 	}
+	return true
+}
+
+// outlastDependencies is outlastChildren for a task that waits for its dependencies.
+func (s *State) outlastDependencies(now time.Time, e *entry) bool {
+	if !e.waitsForTasks() || e.task.IsCleanUp() || !s.latestDeadline(now, e).After(now) {
+		return false
+	}
+	s.outlastWait(now, e, now)
+	s.Writes.touch(e)
+	s.setTimer(e)
 	return true
 }
 

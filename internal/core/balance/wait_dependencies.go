@@ -111,6 +111,9 @@ func (ds *Dependencies) Resolve(now time.Time, ref Ref, index int, end *task.End
 	if e.task.Open() == 0 {
 		w.resolved = nil
 		ds.count(e, -1)
+		if e.worthRenewing(now) {
+			ds.core.outlastWait(now, e, now)
+		}
 		ds.core.endWait(now, e, task.WaitDependencies)
 	}
 }

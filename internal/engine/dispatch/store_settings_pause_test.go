@@ -120,3 +120,38 @@ func TestResume_FunctionWasNotPaused_MovesNoDeadline(t *testing.T) {
 		b.wantAfter(2*time.Minute, 0)
 	})
 }
+
+func TestPause_OfADependency_OnlyAnExplicitTimeToLiveOfItsDependentEnds(t *testing.T) {
+	for isDefault, want := range map[bool]task.State{true: task.Queued, false: task.Expired} {
+		synctest.Test(t, func(t *testing.T) {
+			d := open(t, Options{Store: newStore(), Heartbeat: time.Hour})
+			if _, err := d.PauseFunction(t.Context(), "f", true); err != nil {
+				t.Fatal(err)
+			}
+			first, second := durableTask("first", "x"), durableTask("second", "x")
+			first.Durable.DefaultTTL, second.Durable.DefaultTTL, second.Function = true, isDefault, "g"
+			second.Durable.Retention = 24 * time.Hour
+			second.SetAfter(task.After{IDs: []string{"first"}, Count: 1, Open: 1})
+			mustEnqueue(t, d, first)
+			mustEnqueue(t, d, second)
+			wantAfter := func(wait time.Duration, want task.State) {
+				t.Helper()
+				time.Sleep(wait)
+				synctest.Wait()
+				checkInvariants(t, d)
+				if r, err := d.Task(t.Context(), "second"); err != nil || r.State != want {
+					t.Fatalf("default %t: %+v, %v; want %v", isDefault, r, err, want)
+				}
+			}
+			time.Sleep(179 * time.Minute)
+			if _, err := d.PauseFunction(t.Context(), "f", false); err != nil {
+				t.Fatal(err)
+			}
+			ses := attach(t, d, "w", 1, "f")
+			a := assigned(t, ses)
+			ses.Results([]Result{{TaskID: a.TaskID, Attempt: a.Attempt, Token: a.Token}})
+			wantAfter(59*time.Minute, want)
+			wantAfter(2*time.Minute, task.Expired)
+		})
+	}
+}

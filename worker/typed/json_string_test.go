@@ -3,6 +3,7 @@ package typed_test
 import (
 	"context"
 	"errors"
+	"maps"
 	"testing"
 
 	"reparto/client"
@@ -31,5 +32,23 @@ func TestSubmit_Text_HandlerSeesNoMark(t *testing.T) {
 	b.Work(count.Handlers(entries), worker.Options{})
 	if n, err := count.Submit(t.Context(), b.Client(), "Ada", client.Task{}); n != 0 || err != nil {
 		t.Errorf("got %d entries, and %v", n, err)
+	}
+}
+
+func TestChild_Text_HasAMark(t *testing.T) {
+	b, ctx := repartotest.Start(t), t.Context()
+	child := typed.Define[string, string]("child")
+	handlers := child.Handlers(func(_ context.Context, task worker.Task, _ string) (string, error) { return task.ID, nil })
+	parent := typed.Define[int, string]("parent")
+	maps.Copy(handlers, parent.Handlers(func(ctx context.Context, _ worker.Task, _ int) (string, error) {
+		return child.Call(ctx, "child", "Ada", worker.ChildTask{})
+	}))
+	b.Work(handlers, worker.Options{})
+	id, err := parent.Run(ctx, b.Client(), 0, client.DurableTask{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if info, err := b.Client().Get(ctx, id); err != nil || info.Metadata[markKey] != markOfAda {
+		t.Errorf("got the metadata %v, and %v", info.Metadata, err)
 	}
 }

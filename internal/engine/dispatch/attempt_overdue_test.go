@@ -137,6 +137,19 @@ func TestOverdue_HandlerEnds_RetryStarts(t *testing.T) {
 	}
 }
 
+func TestOverdue_HandlerFails_ItsJournalIsStored(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newOverdueScene(t, 1)
+		s.slow.Results([]Result{{
+			TaskID: "job", Attempt: 1, Token: s.first.Token, Failure: &task.Failure{Reason: task.ReasonCancelled},
+			Journal: task.JournalChange{Record: []byte("a handled failure")},
+		}})
+		if r := s.explain(t).Record; r.State != task.Failed || r.Run().Journal.Records != 1 {
+			t.Errorf("it is %v, with the run %+v", r.State, r.Run())
+		}
+	})
+}
+
 func TestOverdue_WorkerReconnects_TaskStillWaits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newOverdueScene(t, 2)

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"context"
 	"fmt"
 	"time"
 )
@@ -12,6 +13,13 @@ const maxLinger = time.Hour
 // LongestLinger returns how long a submitted task may go on without its client. A call with an idempotency key does so,
 // since its caller repeats it after a timeout.
 func (s *Tasks) LongestLinger() time.Duration { return max(min(s.limits.KeepFor, maxLinger), 0) }
+
+type idempotentKey struct{}
+
+// Idempotent returns the context for a Submit whose ID is an idempotency key; see dispatch.Submission.Idempotent.
+func Idempotent(ctx context.Context) context.Context {
+	return context.WithValue(ctx, idempotentKey{}, true)
+}
 
 // CheckLinger checks how long a submitted task with this ID shall go on without its
 // client. The error can be returned to the peer.

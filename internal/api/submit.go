@@ -44,6 +44,7 @@ func (s *Tasks) Submit(ctx context.Context, req *pb.SubmitRequest) (*pb.SubmitRe
 	if err != nil {
 		return nil, err
 	}
+	c.batch[0].Idempotent = linger > 0 && ctx.Value(idempotentKey{}) != nil
 	if err := s.submitAndWait(ctx, c, linger); err != nil {
 		return nil, err
 	}

@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/protobuf/types/known/emptypb"
 
+	"reparto/internal/store/memory"
 	"reparto/internal/test/testkit/memnet"
 	"reparto/worker"
 )
@@ -93,6 +94,45 @@ func TestIdempotencyKey_CallerTimesOutAndAsksAgain_HandlerStartsOnce(t *testing.
 					if err != nil || starts.Load() != c.starts || stops.Load() != c.stops {
 						t.Errorf("%d starts and %d stops, want %d and %d; error %v",
 							starts.Load(), stops.Load(), c.starts, c.stops, err)
+					}
+				})
+			})
+		}
+	}
+}
+
+func TestIdempotencyKey_CallerAsksAgainAtAnotherBalancer_HandlerStartsOnce(t *testing.T) {
+	for doorName, call := range map[string]callDoor{"HTTP": callByHTTP, "service": callAsService} {
+		for name, pause := range map[string]time.Duration{"while it runs": time.Second, "after its end": 30 * time.Second} {
+			t.Run(doorName+"/"+name, func(t *testing.T) {
+				simulate(t, func(t *testing.T, s *site) {
+					var starts atomic.Int32
+					charge := func(context.Context, worker.Task) ([]byte, error) {
+						starts.Add(1)
+						time.Sleep(10 * time.Second)
+						return nil, nil
+					}
+					start := func(name string, store *memory.Store) *linked {
+						store.Rename(name)
+						web := memnet.New().Host()
+						port := HTTP{Address: siteAddress, Listener: web.Listen(siteAddress)}
+						b := s.balancer(name, Options{HTTP: port, Cluster: Cluster{Store: sharedMemory{store}}})
+						b.host = web // for callByHTTP
+						b.work(worker.Handlers{"charge": charge, chargeMethod: charge}, 2)
+						return b
+					}
+					store := memory.New()
+					a, b := start("a", store), start("b", store.Share())
+					time.Sleep(5 * time.Second)
+					impatient, cancel := context.WithTimeout(t.Context(), 2*time.Second)
+					defer cancel()
+					if call(impatient, a, "k") == nil {
+						t.Fatal("the first call has not timed out")
+					}
+					time.Sleep(pause)
+
+					if err := call(t.Context(), b, "k"); err != nil || starts.Load() != 1 {
+						t.Errorf("%d starts; error %v", starts.Load(), err)
 					}
 				})
 			})

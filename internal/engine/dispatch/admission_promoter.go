@@ -25,8 +25,8 @@ const (
 	promoteBatch, promoteBytes = 1000, 4 << 20
 )
 
-// promoter makes submitted tasks durable, for functions that take no others: those with lines, or
-// with a home. It enqueues a task for its client, waits for the outcome, and cancels the task if the
+// promoter makes submitted tasks durable: those of functions with lines or with a home, and idempotent ones in a
+// cluster. It enqueues a task for its client, waits for the outcome, and cancels the task if the
 // client leaves. Each function has a queue, so that its tasks are enqueued in order, and a home that
 // does not answer delays no other.
 type promoter struct {

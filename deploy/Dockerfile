@@ -2,7 +2,7 @@
 # unprivileged user. To build and run it:
 #
 #   docker build -f deploy/Dockerfile -t reparto .
-#   docker run --stop-timeout 45 -p 9090:9090 -v reparto:/data reparto
+#   docker run --stop-timeout 45 -p 127.0.0.1:9090:9090 -e REPARTO_INSECURE=true -v reparto:/data reparto
 #   docker run --stop-timeout 45 reparto worker --balancer balancer:9090 …
 #
 # The programs let running tasks finish for 30 s; Docker's default would kill them after 10 s.
@@ -36,7 +36,7 @@ EXPOSE 9090 8888 8889 8080
 ENV REPARTO_LOCAL_HEALTH=true
 # A container with another program, such as a worker, is healthy for as long as that runs.
 HEALTHCHECK --interval=10s --timeout=5s --start-period=5s CMD ["client", "health", "--local", "--balancer", "localhost:9090", "--if-process", "balancer"]
-# TLS is off (--insecure): set up certificates, or use a private network.
+# The balancer starts only with TLS and a login, or with REPARTO_INSECURE=true: see docs/start/containers.md.
 # REPARTO_STORE, or "store:" in the file of REPARTO_CONFIG, replaces the store in /data.
 # In a worker's pod of the Helm chart, exactly this command starts a worker: see cmd/balancer/image.go.
-CMD ["balancer", "--grpc", "0.0.0.0:9090", "--http", "0.0.0.0:8080", "--insecure", "--default-store", "file:/data/store", "--legacy-clients", "", "--legacy-workers", ""]
+CMD ["balancer", "--grpc", "0.0.0.0:9090", "--http", "0.0.0.0:8080", "--default-store", "file:/data/store", "--legacy-clients", "", "--legacy-workers", ""]

@@ -12,8 +12,8 @@
 # Payloads and results above 256 KiB go directly to S3 and from there, at s3.localhost:7070.
 # If a client on this machine can't find that host, add "127.0.0.1 s3.localhost" to /etc/hosts.
 #
-# Traffic is not encrypted. It stays on the private network that this file defines.
-# compose-shared-tls.yaml adds TLS.
+# There is no TLS and no login (--insecure). Only this machine and the network that this file
+# defines reach the ports. compose-shared-tls.yaml adds TLS.
 #
 # To deploy a new image, replace one service at a time: see docs/operate/deploys.md.
 name: reparto-shared

@@ -5,7 +5,7 @@
 #
 # Grafana is at http://localhost:3000, with the dashboard Reparto.
 # To deploy a new image, replace one service at a time: see docs/operate/deploys.md.
-# Traffic is not encrypted. It stays on the private network that this file defines.
+# There is no TLS and no login. Only this machine and the network that this file defines reach the ports.
 name: reparto
 
 services:
@@ -14,6 +14,8 @@ services:
       context: ..
       dockerfile: deploy/Dockerfile
     image: reparto
+    environment:
+      REPARTO_INSECURE: "true" # set up TLS and a login before you publish the ports to other machines
     ports:
       - "127.0.0.1:9090:9090"
       - "127.0.0.1:8080:8080"

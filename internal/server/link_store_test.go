@@ -49,7 +49,7 @@ func TestStoreLink_ServerCrashes_TasksKeepRunningOnce(t *testing.T) {
 
 func TestStoreLink_WithoutPostgreSQL_IsRefused(t *testing.T) {
 	o := Options{Address: "127.0.0.1:0", Store: "file:data", Link: Link{URL: StoreLink}}
-	if err := o.Check(false); err == nil || !strings.Contains(err.Error(), "--store postgres://") {
+	if err := o.Check(o.TLS.Options()); err == nil || !strings.Contains(err.Error(), "--store postgres://") {
 		t.Errorf("got %v", err)
 	}
 }

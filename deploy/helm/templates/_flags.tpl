@@ -27,8 +27,6 @@
 - --tls-cert=/etc/reparto/tls/tls.crt
 - --tls-key=/etc/reparto/tls/tls.key
 - --http-tls
-{{- else }}
-- --insecure
 {{- end }}
 {{- with $b.outbox }}
 {{- if ne $b.store "postgres" }}{{ fail "balancer.outbox needs balancer.store postgres" }}{{ end }}
@@ -44,6 +42,7 @@
 
 {{/* A flag would override its variable, so the chart leaves out those that balancer.env sets. */}}
 {{- define "reparto.command" -}}
+{{- include "reparto.checkAccess" . -}}
 - balancer
 {{- $variables := list }}
 {{- range .Values.balancer.env }}{{ $variables = append $variables .name }}{{ end }}
@@ -57,4 +56,19 @@
 - {{ print "--" $flag "=" (include "reparto.value" .) | quote }}
 {{- end }}
 {{- end }}{{ end }}
+{{- end }}
+
+{{/* A balancer exits unless it has TLS and a login, or --insecure. Failing here stops an upgrade before it replaces one. */}}
+{{- define "reparto.checkAccess" -}}
+{{- $b := .Values.balancer }}
+{{- $given := dict "auth" $b.authSecret }}
+{{- range $b.env }}
+{{- $_ := set $given (trimPrefix "REPARTO_" .name | lower | replace "_" "-") (default .valueFrom .value) }}
+{{- end }}
+{{- range $flag, $value := $b.flags }}{{ if not (kindIs "invalid" $value) }}{{ $_ := set $given $flag $value }}{{ end }}{{ end }}
+{{- $certificates := and (get $given "tls-client-ca") (ne (get $given "tls-client-auth" | toString) "optional") }}
+{{- $closed := and .Values.tlsSecret (or $given.auth $certificates) }}
+{{- if not (or $closed (eq (toString $given.insecure) "true")) }}
+{{- fail "without TLS and a login, every pod could read and do everything: name Secrets in tlsSecret and balancer.authSecret, or allow it with --set balancer.flags.insecure=true; see docs/operate/kubernetes.md" }}
+{{- end }}
 {{- end }}

@@ -1,6 +1,6 @@
 // Package secure provides TLS for listeners and clients, with certificate files that
 // may be replaced while they are in use. It also enforces that ports which other
-// machines can reach speak TLS, unless the operator allows otherwise.
+// machines can reach have TLS and a login, unless the operator allows otherwise.
 //
 //	s, err := secure.Open(ctx, options, log)  // nil if no certificate is named
 //	go s.Watch(ctx)                      // logs changes of the files; otherwise optional
@@ -63,6 +63,9 @@ func (o *Options) AddFlags(f *pflag.FlagSet, prefix string) {
 
 // Enabled reports whether a certificate is named.
 func (o Options) Enabled() bool { return o.Cert != "" }
+
+// RequiresCertificate reports whether peers must send a certificate.
+func (o Options) RequiresCertificate() bool { return o.ClientCA != "" && o.ClientAuth != "optional" }
 
 // Check returns an error that names a wrong flag. It reads no file.
 func (o Options) Check() error {
@@ -149,7 +152,7 @@ func (s *Server) Config() *tls.Config {
 
 // HTTPConfig is Config for a port that health probes without a certificate must reach
 // too. It only verifies a certificate if the peer sends one; the port's handlers must
-// enforce RequiresCertificate themselves.
+// enforce Options.RequiresCertificate themselves.
 func (s *Server) HTTPConfig() *tls.Config {
 	return &tls.Config{
 		MinVersion: tls.VersionTLS13, // as in Config
@@ -164,9 +167,12 @@ func (s *Server) HTTPConfig() *tls.Config {
 	}
 }
 
-// RequiresCertificate reports whether peers must send a certificate.
-func (s *Server) RequiresCertificate() bool {
-	return s != nil && s.o.ClientCA != "" && s.o.ClientAuth == "require"
+// Options returns the options that s was opened with; the zero value for a nil Server.
+func (s *Server) Options() Options {
+	if s == nil {
+		return Options{}
+	}
+	return s.o
 }
 
 // config returns the configuration for one handshake.

@@ -124,6 +124,7 @@ func (ns *namespace) upgrade(chart string, values ...string) (r *release, notes 
 	cmd := exec.CommandContext(t.Context(), testkit.Program(t, "helm"), "upgrade", "--install", "reparto", chart,
 		"--kubeconfig", ns.kubeconfig, "--namespace", ns.name, "--reset-values", "--output", "json")
 	cmd.Env = []string{"HOME=" + dir} // the developer's variables could name a real cluster
+	cmd.Args = append(cmd.Args, waiver(values...)...)
 	for i, v := range values {
 		cmd.Args = append(cmd.Args, "--values", securetest.Write(dir, fmt.Sprint(i), []byte(v)))
 	}

@@ -119,6 +119,9 @@ func TestCompose_DefaultFile_HasExpectedServices(t *testing.T) {
 	if names := p.ServiceNames(); !slices.Equal(names, []string{"balancer", "grafana", "prometheus", "worker"}) {
 		t.Errorf("services %v", names)
 	}
+	if waiver := p.Services["balancer"].Environment["REPARTO_INSECURE"]; waiver == nil || *waiver != "true" {
+		t.Error("the image's balancer would not start")
+	}
 	w := p.Services["worker"]
 	if *w.Deploy.Replicas != 2 || !strings.HasPrefix(strings.Join(w.Command, " "), "worker --balancer balancer:9090") {
 		t.Errorf("%v times %q", *w.Deploy.Replicas, w.Command)

@@ -75,7 +75,19 @@ type release struct {
 	accounts          [2]corev1.ServiceAccount
 }
 
+// waiver returns the arguments that values without TLS need.
+func waiver(values ...string) []string {
+	if strings.Contains(strings.Join(values, ""), "tlsSecret") {
+		return nil
+	}
+	return []string{"--set", "balancer.flags.insecure=true"}
+}
+
 func helm(t *testing.T, values string, args ...string) (string, error) {
+	return helmAsGiven(t, values, slices.Concat(args, waiver(values))...)
+}
+
+func helmAsGiven(t *testing.T, values string, args ...string) (string, error) {
 	file := filepath.Join(t.TempDir(), "values.yaml")
 	must(0, os.WriteFile(file, []byte(values), 0o600))(t)
 	out, err := exec.CommandContext(t.Context(), testkit.Program(t, "helm"), slices.Concat(args[:1], []string{"--namespace", "shop", "--values", file, "--kube-version", "1.30.0"}, args[1:], []string{chart})...).CombinedOutput()
@@ -181,6 +193,32 @@ func TestHelm_WrongValues_AreRefused(t *testing.T) {
 	} {
 		if out, err := helm(t, values, "template", "reparto"); err == nil || !strings.Contains(out, want) {
 			t.Errorf("%s: %.300s", values, out)
+		}
+	}
+}
+
+func TestHelm_WithoutTLSOrLogin_NeedsTheUsersWaiver(t *testing.T) {
+	const tls = "tlsSecret: t\nworker: {tokenSecret: w}\n"
+	for values, accepted := range map[string]bool{
+		"": false, jobValues(t): false, tls: false,
+		"{worker: {tokenSecret: w}, balancer: {authSecret: a}}":                   false,
+		"balancer: {flags: {insecure: false}}":                                    false,
+		`balancer: {env: [{name: REPARTO_INSECURE, value: "false"}]}`:             false,
+		tls + "balancer: {flags: {tls-client-ca: /c, tls-client-auth: optional}}": false,
+		tls + "balancer: {authSecret: a, flags: {auth: ''}}":                      false,
+		tls + "balancer: {authSecret: a}":                                         true,
+		tls + "balancer: {flags: {tls-client-ca: /c}}":                            true,
+		tls + "balancer: {env: [{name: REPARTO_AUTH, value: /a}]}":                true,
+		"balancer: {flags: {insecure: true}}":                                     true,
+		`balancer: {env: [{name: REPARTO_INSECURE, value: "true"}]}`:              true,
+	} {
+		out, err := helmAsGiven(t, values, "template", "reparto")
+		namesBothWays := strings.Contains(out, "balancer.authSecret") && strings.Contains(out, "balancer.flags.insecure=true")
+		if (err == nil) != accepted || namesBothWays == accepted {
+			t.Errorf("%s: %.300s", values, out)
+		}
+		if strings.Contains(out, "--insecure") && !strings.Contains(values, "insecure") {
+			t.Errorf("%s: the chart gives --insecure", values)
 		}
 	}
 }

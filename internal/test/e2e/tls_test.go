@@ -254,11 +254,12 @@ func TestTLS_Refused_EndsWithReasonAndCode(t *testing.T) {
 	w.WaitLine(`no connection.*if it wants TLS there, give --tls`)
 }
 
-func TestStart_WithoutTLS_NeedsInsecure(t *testing.T) {
+func TestStart_WithoutTLSOrLogin_NeedsInsecure(t *testing.T) {
 	testkit.Long(t)
 	t.Parallel()
 	k := newPKI(t)
 	off := []string{"--legacy-clients", "", "--legacy-workers", ""}
+	adapterWithTLS := []string{"--legacy-clients", ":0", "--legacy-workers", "", "--legacy-tls-cert", k.file("server.pem"), "--legacy-tls-key", k.file("server.key")}
 	for _, c := range []struct {
 		name string
 		args []string
@@ -270,10 +271,12 @@ func TestStart_WithoutTLS_NeedsInsecure(t *testing.T) {
 		{"balancer", []string{"--grpc", "localhost:0", "--legacy-clients", "0.0.0.0:0", "--legacy-workers", ""}, "--legacy-clients 0.0.0.0:0"},
 		{"balancer", []string{"--grpc", "localhost:0", "--legacy-clients", "", "--legacy-workers", ":0"}, "--legacy-workers :0"},
 		{"balancer", join([]string{"--grpc", ":0", "--legacy-clients", ":0", "--legacy-workers", ""}, k.serverFlags()), "--legacy-clients :0"},
-		{"balancer", join([]string{"--grpc", ":0", "--legacy-clients", ":0", "--legacy-workers", "", "--legacy-tls"}, k.serverFlags()), ""},
+		{"balancer", join([]string{"--grpc", ":0", "--legacy-clients", ":0", "--legacy-workers", "", "--legacy-tls"}, k.serverFlags()), "--legacy-clients :0"},
+		{"balancer", join([]string{"--grpc", ":0", "--legacy-clients", ":0", "--legacy-workers", "", "--legacy-tls", "--tls-client-ca", k.file("ca.pem")}, k.serverFlags()), ""},
 		{"balancer", join([]string{"--grpc", "localhost:0"}, off), ""},
 		{"adapter", []string{"--legacy-clients", ":0", "--legacy-workers", ""}, "--legacy-clients :0"},
-		{"adapter", []string{"--legacy-clients", ":0", "--legacy-workers", "", "--legacy-tls-cert", k.file("server.pem"), "--legacy-tls-key", k.file("server.key")}, ""},
+		{"adapter", adapterWithTLS, "--legacy-clients :0"},
+		{"adapter", join(adapterWithTLS, []string{"--legacy-tls-client-ca", k.file("ca.pem")}), ""},
 	} {
 		args := c.args
 		if c.name == "balancer" {

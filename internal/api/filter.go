@@ -33,6 +33,9 @@ func listFilter(req *pb.ListTasksRequest) (*pb.TaskFilter, error) {
 // readable converts a filter to a query for the tasks that the caller may read.
 func readable(ctx context.Context, f *pb.TaskFilter) (task.Query, error) {
 	who := admission.From(ctx)
+	if err := checkContentFilter(who, f); err != nil {
+		return task.Query{}, err
+	}
 	if !listsQuestions(who, f) {
 		return owned(ctx, f, who.SeesAll())
 	}

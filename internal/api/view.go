@@ -47,11 +47,12 @@ func hasPayload(view pb.TaskView, t *pb.Task, more int64) bool {
 	return view == pb.TaskView_TASK_VIEW_FULL || view == pb.TaskView_TASK_VIEW_UNSPECIFIED && int64(proto.Size(t))+more <= maxUnaskedTask
 }
 
-// withhold removes payload and result if the caller may not see them.
+// withhold removes the payload, the result and a request's headers if the caller may not see them.
 func withhold(who *admission.Caller, t *pb.Task) {
 	if !who.SeesContent(t.GetOwner()) && (!t.GetManual() || !who.Answers(t.GetFunction(), t.GetOwner())) {
 		t.Payload, t.Result, t.ContentWithheld = nil, nil, true
 		t.PayloadBlob, t.ResultBlob = nil, nil
+		t.Metadata = withoutRequestContent(t.Metadata)
 	}
 }
 

@@ -19,7 +19,8 @@ import (
 )
 
 func yearly(id, function string) *pb.Schedule {
-	return &pb.Schedule{ScheduleId: id, Cron: []string{"@yearly"}, Paused: true, Task: &pb.EnqueueTask{Function: function, Payload: []byte("secret")}}
+	t := &pb.EnqueueTask{Function: function, Payload: []byte("secret"), Metadata: map[string]string{"rpc:x-api-key": "secret"}}
+	return &pb.Schedule{ScheduleId: id, Cron: []string{"@yearly"}, Paused: true, Task: t}
 }
 
 // scheduleCalls returns the rows for schedules. They are about one of the principal bird, for

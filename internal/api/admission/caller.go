@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 
@@ -160,6 +162,22 @@ func (c *Caller) BlobBytes() int64 {
 func (c *Caller) SeesAll() bool {
 	p := c.principal()
 	return p == nil || p.Observes()
+}
+
+// minDistinctToken is the length from which a token is part of no other text by chance.
+const minDistinctToken = 16
+
+// IsTokenIn reports whether text has the token that has identified the caller, or any token in the balancer's format.
+func (c *Caller) IsTokenIn(text string) bool {
+	switch {
+	case auth.ContainsToken(text):
+		return true
+	case c == nil || c.credentials.Token == "":
+		return false
+	case len(c.credentials.Token) >= minDistinctToken:
+		return strings.Contains(text, c.credentials.Token)
+	}
+	return slices.Contains(strings.Fields(text), c.credentials.Token)
 }
 
 // SeesContent reports whether the caller may see the payload and the result of a task of

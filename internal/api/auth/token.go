@@ -6,6 +6,7 @@ import (
 	"encoding/base64"
 	"encoding/hex"
 	"errors"
+	"regexp"
 	"strings"
 	"time"
 )
@@ -30,6 +31,12 @@ func NewToken() (token, hashLine string) {
 	h := hashOf(token)
 	return token, hashPrefix + hex.EncodeToString(h[:])
 }
+
+// tokenPattern matches what NewToken returns.
+var tokenPattern = regexp.MustCompile(tokenPrefix + `[\w-]{43}`)
+
+// ContainsToken reports whether text has a token from NewToken, valid or not.
+func ContainsToken(text string) bool { return tokenPattern.MatchString(text) }
 
 func (r *rules) byToken(now time.Time, token string) (Identity, error) {
 	// The duration of this lookup reveals nothing useful: the key is the token's

@@ -38,5 +38,5 @@ var taskWords = map[string]text{
 	"OnlyEnd":                {"This is only the end.", "Esto es solo el final."},
 	"OutputUnread":           {"The log and the output could not be read: %s", "No se han podido leer el registro y la salida: %s"},
 	"OutputSkipped":          {"Items of the log and the output that were dropped: %s.", "Elementos del registro y la salida que se han descartado: %s."},
-	"Withheld":               {"You may not see the payload, the result, the output, the log and stacks.", "No puedes ver los datos de entrada, el resultado, la salida, el registro ni las pilas."},
+	"Withheld":               {"You may not see the payload, the headers of a request, the result, the output, the log and stacks.", "No puedes ver los datos de entrada, las cabeceras de una petición, el resultado, la salida, el registro ni las pilas."},
 }

@@ -19,6 +19,7 @@ import (
 	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/api"
+	"reparto/internal/api/admission"
 	"reparto/internal/api/taskheader"
 	"reparto/internal/core/task"
 	"reparto/internal/wire/forward"
@@ -80,7 +81,7 @@ func (b *Border) callServer(answer *relay, r *http.Request) error {
 		return err
 	}
 	defer caller.Leave()
-	req, err := b.forwardedRequest(answer.w, r)
+	req, err := b.forwardedRequest(answer.w, r, caller)
 	if err == nil {
 		err = b.services.CheckForwarded(ctx, req.GetFunction())
 	}
@@ -125,7 +126,7 @@ var statusOfFailure = map[reason.Reason]int{
 }
 
 // forwardedRequest converts a request without its body.
-func (b *Border) forwardedRequest(w *response, r *http.Request) (*pb.SubmitRequest, error) {
+func (b *Border) forwardedRequest(w *response, r *http.Request, who *admission.Caller) (*pb.SubmitRequest, error) {
 	target := strings.TrimPrefix(pathAsSent(r), forward.Prefix)
 	name, _, _ := strings.Cut(target, "/")
 	if !forward.IsName(name) {
@@ -135,7 +136,10 @@ func (b *Border) forwardedRequest(w *response, r *http.Request) (*pb.SubmitReque
 	if asksForWebSocket(r) {
 		return nil, api.NewRefusal(codes.Unimplemented, reason.Header, "WebSockets are not forwarded: connect to the server itself")
 	}
-	metadata, err := forward.Request{Method: r.Method, Path: target[len(name):], Query: r.URL.RawQuery, Header: r.Header}.Encode()
+	metadata, err := forward.Request{
+		Method: r.Method, Path: target[len(name):],
+		Query: api.QueryWithoutToken(who, r.URL.RawQuery), Header: api.HeadersWithoutToken(who, r.Header),
+	}.Encode()
 	if errors.Is(err, forward.ErrMethod) {
 		return nil, api.NewRefusal(codes.Unimplemented, reason.UnknownMethod, err.Error())
 	}

@@ -45,6 +45,11 @@ var hostile = map[string]func(*balancer){
 			b.wantError(err, codes.InvalidArgument, "METADATA")
 		}
 	},
+	"a client repeats its token in other metadata": func(b *balancer) {
+		b.serve(mirror)
+		ctx := metadata.AppendToOutgoingContext(b.as("shop"), "x-api-key", "shop", "tag", "Bearer shop", "tag", "a")
+		b.want(b.call(ctx, do, ""), "map[reparto-principal:[shop] tag:[a]]")
+	},
 	"a worker offers the balancer's services": func(b *balancer) {
 		absent := []string{"/reparto.v1.TaskService/Future", "/grpc.health.v1.Health/Other", "/grpc.channelz.v1.Channelz/GetServers"}
 		testkit.Register(b.ctx, b, b.conn, &pb.Register{Slots: 9, Functions: append(absent, pb.AdminService_ListWorkers_FullMethodName)})

@@ -17,6 +17,9 @@ const (
 	headersKey = "http:headers"
 )
 
+// IsContent reports whether a key of metadata has the query or the headers of a request.
+func IsContent(key string) bool { return key == queryKey || key == headersKey }
+
 // PrincipalHeader has the name of the caller, for the server.
 const PrincipalHeader = "Reparto-Principal"
 

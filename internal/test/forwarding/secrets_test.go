@@ -1,0 +1,50 @@
+package forwarding
+
+import (
+	"fmt"
+	"log/slog"
+	"net/http"
+	"strings"
+	"testing"
+
+	"reparto/internal/api/auth"
+	"reparto/internal/server"
+	"reparto/internal/test/testkit"
+)
+
+func TestSecrets_TokenInAnotherHeaderOrTheQuery_NeverReachesTheServer(t *testing.T) {
+	file, alice := writeAuth(t)
+	made, _ := auth.NewToken()
+	b := startBalancer(t, server.Options{Auth: file})
+	b.workerToken = "gpu"
+	b.serve(func(w http.ResponseWriter, r *http.Request) {
+		fmt.Fprint(w, r.Header["X-Api-Key"], r.Header["X-Other"], "<", r.URL.RawQuery, ">")
+	})
+	for _, c := range []struct{ token, value, parameter string }{
+		{"shop", "shop", "shop"},
+		{"shop", "Token shop", "%73hop"},
+		{alice, `key="` + alice + `"`, alice},
+		{"shop", "a:" + made, made},
+	} {
+		b.do("GET", "/http/llm/?a=%7e+&&key="+c.parameter+"&b=workshop", "", "Authorization: Bearer "+c.token,
+			"X-Api-Key: "+c.value, "X-Other: workshop").want(t, 200, "[] [workshop]<a=%7e+&&b=workshop>")
+	}
+}
+
+func TestSecrets_KeyOfTheServerWithoutAuth_Passes(t *testing.T) {
+	b := startBalancer(t, server.Options{})
+	b.serve(func(w http.ResponseWriter, r *http.Request) { fmt.Fprint(w, r.Header["X-Api-Key"], r.URL.RawQuery) })
+	const key = "sk-0123456789abcdefghij"
+	b.do("GET", "/http/llm/?key="+key, "", "Authorization: Bearer "+key, "X-Api-Key: "+key).want(t, 200, "["+key+"]key="+key)
+}
+
+func TestSecrets_HeadersAndQuery_AreInNoLog(t *testing.T) {
+	var log testkit.Output
+	b := startBalancer(t, server.Options{Log: log.Logger(slog.LevelDebug)})
+	_, workerLog := b.serve(func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) })
+	b.do("GET", "/http/llm/chats?key=secret", "", "X-Api-Key: secret").want(t, 502, "has not answered")
+	b.do("GET", "/http/none/chats?key=secret", "", "X-Api-Key: secret").want(t, 503, "NO_WORKER")
+	if logs := log.String() + workerLog.String(); strings.Contains(logs, "secret") || !strings.Contains(logs, "has not answered") {
+		t.Error(logs)
+	}
+}

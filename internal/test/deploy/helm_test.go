@@ -75,9 +75,10 @@ type release struct {
 	accounts          [2]corev1.ServiceAccount
 }
 
-// waiver returns the arguments that values without TLS need.
+// waiver returns the arguments that values without TLS or a login need.
 func waiver(values ...string) []string {
-	if strings.Contains(strings.Join(values, ""), "tlsSecret") {
+	all := strings.Join(values, "")
+	if strings.Contains(all, "tlsSecret") && strings.Contains(all, "authSecret") {
 		return nil
 	}
 	return []string{"--set", "balancer.flags.insecure=true"}

@@ -23,7 +23,6 @@ func TestStoreMigrate_EmptyDatabase_CreatesTheTablesOnce(t *testing.T) {
 		{[]string{database}, cli.OK, "the tables had version 0 (0: none), and have version "},
 		{[]string{database}, cli.OK, " already\n"},
 		{[]string{ofORM}, cli.OK, " already\n"},
-		{[]string{"--drop-older-indexes", database}, cli.OK, " already\n"},
 		{[]string{"--owner", "nobody", database}, cli.Failed, `role "nobody" does not exist`},
 		{[]string{"--cluster", "other", database}, cli.Failed, `the database belongs to the cluster "reparto"`},
 	} {

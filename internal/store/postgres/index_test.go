@@ -23,8 +23,8 @@ func writeNew(t testing.TB, s *Store, records []*task.Record) {
 func TestOpen_LargeTablesOfVersionOne_AllTasksAreListedInOrder(t *testing.T) {
 	testkit.Long(t)
 	t.Parallel()
-	all := append(storetest.Mixed(800), storetest.Full("failed", task.Failed))
-	url := ofVersion(t, 1, asNew(all[:700])...)
+	all := append(storetest.Mixed(2100), storetest.Full("failed", task.Failed))
+	url := ofVersion(t, 1, asNew(all[:2000])...)
 	conn := session(t, url)
 	_, _, err := migrate(t.Context(), conn, DefaultCluster) // and then it is interrupted
 	check(t, err)
@@ -41,7 +41,7 @@ func TestOpen_LargeTablesOfVersionOne_AllTasksAreListedInOrder(t *testing.T) {
 	if invalid := ask(t, conn, "SELECT string_agg(indexrelid::regclass::text, ' ') FROM pg_index WHERE NOT indisvalid"); invalid != "" {
 		t.Errorf("invalid indexes: %s", invalid)
 	}
-	writeNew(t, s, all[700:800])
+	writeNew(t, s, all[2000:2100])
 	storetest.WantOrders(t, s, all, 300)
 }
 

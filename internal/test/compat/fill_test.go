@@ -4,6 +4,7 @@ package compat
 
 import (
 	"bytes"
+	"context"
 	"fmt"
 	"strings"
 	"testing"
@@ -208,7 +209,10 @@ func (f *filler) addAttemptedTasks() {
 	lost.Backoff = soon
 	w := f.register(f.add(shop, lost).Function)
 	w.next()
-	w.leave()
+	defer w.leave()
+	successor, leave := context.WithCancel(f.as(operator)) // a worker that returns without its task has lost it
+	defer leave()
+	testkit.Register(successor, f.t, f.conn, &pb.Register{WorkerId: "worker-" + lost.Function, Functions: []string{"none"}, Slots: 1})
 	f.await(lost.TaskId, queued)
 }
 

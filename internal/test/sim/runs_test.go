@@ -69,7 +69,7 @@ func (b *batch) addMoves(s *story, levels int) {
 		} else if m.Kind == nap {
 			m.Takes *= 5
 		}
-		m.Repeats = m.Kind == tryStep && i%2 == 0
+		m.Repeats = m.Kind == tryStep && i%3 == 1
 		s.script.Moves = append(s.script.Moves, m)
 	}
 	if b.w.plan.has(signals) && levels > 0 {

@@ -42,7 +42,8 @@ func (f *findings) checkFailuresShown(s *story) {
 		calledAgain := slices.ContainsFunc(s.calls, func(c namedCall) bool {
 			return c.kind == triedBody && c.name == undone.name && c.attempt > undone.attempt && c.from > undone.from
 		})
-		if kept := s.failed.shown[i].Kept; kept && calledAgain || !kept && !f.mayForget(s, undone, afterAllAttempts) {
+		mustStay := !s.optsOut(undone.name) && !f.mayForget(s, undone, afterAllAttempts)
+		if kept := s.failed.shown[i].Kept; kept && calledAgain || !kept && mustStay {
 			f.report(decisionsStay, []*story{s}, "the failure of %s is wrongly shown with kept=%t", undone.name, kept)
 		}
 	}
@@ -65,12 +66,14 @@ func (f *findings) checkFailuresRepeated(s *story) {
 }
 
 // mayForget reports whether an attempt may call a failed step again that an earlier one has undone. That takes an
-// operator who asks for it, or a step with RepeatFailure.
+// operator who asks for it.
 func (f *findings) mayForget(s *story, undone namedCall, number int) bool {
 	was, is := f.history.stretchOf(s, undone.attempt), f.history.stretchOf(s, number)
 	askedFor := was.rewinds != is.rewinds || was.retries != is.retries && s.failed.repeat != nil
-	if askedFor || !f.storedOnce(s) {
-		return true
-	}
-	return slices.ContainsFunc(s.script.Moves, func(m move) bool { return m.Name == undone.name && m.Repeats })
+	return askedFor || !f.storedOnce(s)
+}
+
+// optsOut reports whether a step has RepeatFailure, and so is no decision.
+func (s *story) optsOut(step string) bool {
+	return slices.ContainsFunc(s.script.Moves, func(m move) bool { return m.Name == step && m.Repeats })
 }

@@ -59,7 +59,7 @@ func (f *findings) checkLateSaves(s *story) {
 // checkDecisionsStay: a handler keeps a decision on which it has acted.
 func (f *findings) checkDecisionsStay(s *story) {
 	for _, undone := range s.calls {
-		if !isUndo(undone) {
+		if !isUndo(undone) || s.optsOut(undone.name) {
 			continue
 		}
 		for _, c := range s.calls {

@@ -76,6 +76,7 @@ def decoder(kind: Any, *, quoted: bool = False) -> Callable[[bytes], Any]:
     """
     if loads := getattr(kind, "loads", None):
         return cast(Callable[[bytes], Any], loads)
+    quoted = quoted and any(_is_raw(each) and issubclass(each, str) for each in _members(kind))
     try:
         hash(kind)
     except TypeError:  # because of a note in Annotated
@@ -95,7 +96,7 @@ def needs_json(kind: Any) -> bool:
 def _checked_decoder(annotation: Any, spelling: object, quoted: bool) -> Callable[[bytes], Any]:
     """`spelling` is for the cache: unions are equal whatever the order of their members."""
     decode, constraints = _decoder(annotation), _json.constraints_of(annotation)
-    if quoted and any(_is_raw(each) and issubclass(each, str) for each in _members(annotation)):
+    if quoted:
         decode = _json.decoder(_json.unwrap(annotation))
     if set(_members(annotation)) == {bytes, type(None)}:  # no shape reads its members
         for member in get_args(_json.unwrap(annotation)):

@@ -49,7 +49,7 @@ def saga(ctx: Context) -> str:
 @worker.task("batch", retry_on=KeyError)
 def batch(ctx: Context) -> str:
     try:
-        return ctx.step("mail", lambda: 1 / (ctx.attempt - 1) and ctx.step_key())
+        return ctx.step("mail", lambda: 1 / (ctx.attempt - 1) and ctx.step_key(), decision=False)
     except ZeroDivisionError:
         ctx.step("log", int)
     raise Unreadable

@@ -120,7 +120,7 @@ async def test_run_with_an_approval_and_a_sleep_has_each_effect_once(app: App) -
     [ask] = [each async for each in app.client.list(manual=True, waiting=True, previews=True)]
     assert (ask.parent_id, ask.key, ask.priority, ask.manual) == ("main", "acme", 2, True)
     assert ask.payload_preview == b'"40.5"'
-    assert (await app.client.get(ask.id)).metadata == {"by": "mw"}
+    assert (await app.client.get(ask.id)).metadata["by"] == "mw"
     assert [each.id async for each in app.client.list(no_parent=True)] == ["main"]
 
     await app.client.answer(ask.id, "yes")

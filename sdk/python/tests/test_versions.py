@@ -164,6 +164,7 @@ async def test_balancer_is_checked_again_after_a_reconnect(fake: Fake, proxy: Pr
         await client.submit("f")
         proxy.target = old.address
         proxy.cut()
+        await until(lambda: not client._connect().unary.channels.ready())
         calls = client.get("a"), client.submit("f", idempotent=True)
         for error in await asyncio.gather(*calls, return_exceptions=True):
             assert_refusal(error, proxy.address)

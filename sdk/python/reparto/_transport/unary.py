@@ -93,12 +93,13 @@ class Unary:
         """
         path = f"/reparto.v1.{method}"
 
-        async def send() -> bytes:
-            return await self.channels.call(path, request.SerializeToString(), timeout)
-
         async def check() -> None:
             if method != _release.GET_SERVER_INFO:
                 await self.check_release(timeout)
+
+        async def send() -> bytes:
+            await check()  # the connection may have ended since this task was created
+            return await self.channels.call(path, request.SerializeToString(), timeout)
 
         async def send_copy() -> bytes:
             await check()
@@ -115,7 +116,6 @@ class Unary:
                 encoded = await self._first_answer(send, send_copy, waits)
             else:
                 await _within(timeout, self.channels.ensure_answers())
-                await check()
                 encoded = await send()
         except NoVerdict as error:
             raise _status.for_task(error, getattr(request, "task_id", "")) from None

@@ -95,6 +95,24 @@ describe.each([6, 7])("with the AI SDK %i", (version) => {
     }
   });
 
+  test("a retry asks again after a failed reply, unless the handler has gone on", async () => {
+    for (const fallsBack of [false, true]) {
+      const { model, requests } = await provider("chat", [{ status: 401 }, DONE]);
+      const replyTo = { id: "1", text: () => "Hello" };
+      const { c, id, answer } = await start(async (context) => {
+        const reply = await ask(context, { model }, { replyTo }).catch(async (error: unknown) => {
+          if (fallsBack) await context.step("fallback", () => "mailed");
+          throw error;
+        });
+        return reply.text;
+      });
+      await expect(answer()).rejects.toThrow();
+      await c.retry(id);
+      const outcome = await answer().catch(() => "failed");
+      expect([outcome, requests.length]).toEqual(fallsBack ? ["failed", 1] : [DONE.text, 2]);
+    }
+  });
+
   test.each([
     [{ text: "long".repeat(500) }, "2000 characters for 5 tokens"],
     [{ status: 401, headers: { "set-cookie": API_KEY } }, "status 401"],

@@ -2,6 +2,7 @@ import { isDeepStrictEqual } from "node:util";
 import type { EndEvent } from "../chat/events.js";
 import type { Chunk } from "../chat/message.js";
 import { failureOf } from "../worker/failure.js";
+import { reports } from "../worker/steps/call.js";
 import { Suspended } from "../worker/steps/errors.js";
 import { ChatWriter, lengthOf, LONGEST_RESULT } from "./chat-writer.js";
 import { DeltaJoiner } from "./deltas.js";
@@ -18,6 +19,8 @@ const DISCREET: UiOptions = { sendReasoning: false, onError: () => "The tool has
 const MASKED = "An error occurred.";
 
 export interface ChatOptions extends Pick<AgentOptions, "ui"> {
+  /** No retry asks again after the reply has failed. */
+  failureIsFinal?: boolean;
   replyTo: NonNullable<AgentOptions["replyTo"]>;
   /** So many steps of the reply before, which has failed, are the beginning of this one. */
   keptSteps?: number;
@@ -199,14 +202,16 @@ export class ChatOutput {
   }
 
   async #end(step: "end" | "failed", outcome: () => Partial<EndEvent>): Promise<void> {
-    const hasSignal = await this.pass.step(`${this.name}/${step}`, async () => {
+    const announce = async () => {
       this.#release();
       const isRequested = await this.stop.isRequested();
       const details = isRequested ? { stopped: true as const } : outcome();
       this.#writer.event({ ...details, type: "end", id: this.options.replyTo.id, time: Date.now() });
       await this.#writer.flushed();
       return isRequested;
-    });
+    };
+    if (step === "failed" && !this.options.failureIsFinal) reports.add(announce);
+    const hasSignal = await this.pass.step(`${this.name}/${step}`, announce);
     if (hasSignal) await this.stop.take();
   }
 

@@ -66,7 +66,7 @@ export class Requests {
     }
   }
 
-  /** Lets the AI SDK's error name the failed step, which a retry then repeats also if another step has followed. */
+  /** Lets the AI SDK's error name the failed step. */
   addCause(error: unknown): void {
     if (this.#unusable && isError(error)) error.cause ??= this.#unusable;
   }

@@ -63,7 +63,7 @@ export async function runChat(
   const keptSteps = entry.reply.filter(({ role }) => role === "assistant").length || undefined;
   const pass = new Pass(context);
   const replyTo = { id: signal.id, text: () => entry.value };
-  const chat = new ChatOutput(pass, NAME, agent, { replyTo, ui, keptSteps });
+  const chat = new ChatOutput(pass, NAME, agent, { replyTo, ui, keptSteps, failureIsFinal: true });
   const durable = new Agent(
     pass,
     NAME,

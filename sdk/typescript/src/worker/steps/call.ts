@@ -19,6 +19,9 @@ export interface Race {
   endsWithError?: boolean;
 }
 
+/** The functions of the SDK's own steps that only announce a failure. By these, the handler has not gone on after it. */
+export const reports = new WeakSet<object>();
+
 /** One call of a handler, from when it is made until the handler has its outcome. */
 export class Call {
   /** The same for all tries of a name. */
@@ -30,6 +33,8 @@ export class Call {
   tries = 0;
   /** As in `TryOptions`. It is also set if the step is only replayed. */
   decision = false;
+  /** Of a step: its function is in `reports`. */
+  onlyReports = false;
   /** Of a step: its function has not ended. */
   open = true;
   /** The number of waits that are not over: its own, and those of the calls inside it. */

@@ -2,7 +2,7 @@ import { quote } from "../../check.js";
 import { flag } from "../../flag.js";
 import type { Check } from "../../schema.js";
 import type { Child, RunSteps, TaskContext, TimeoutOptions, TryOptions, ValueSchema } from "./api.js";
-import type { Call } from "./call.js";
+import { reports, type Call } from "./call.js";
 import { Children } from "./children.js";
 import { Inbox, type ReceiveOptions } from "./inbox.js";
 import { Policy } from "./policy.js";
@@ -33,7 +33,7 @@ export function callsOf(run: Run): Calls {
       return values.step(call, () => tries.perform(call, action), hasOptions ? extra.schema : extra);
     };
     const decision = flag("decision", (hasOptions ? extra.decision : undefined) ?? run.host.keepFailures);
-    return run.enter("step", name, perform, { decision });
+    return run.enter("step", name, perform, { decision, onlyReports: reports.has(action) });
   }
 
   function waitAny(call: Call, among: readonly Child[], options?: TimeoutOptions): Promise<Child> {

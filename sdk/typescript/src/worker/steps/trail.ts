@@ -50,6 +50,7 @@ export class Trail {
       const hasPaused = !inTurn && !last.failure.then && !last.call.timer && !call.isTry;
       this.#note(last, { again: hasPaused ? Math.ceil(performance.now() - last.time) : 0 });
     }
+    if (call.onlyReports) return;
     if (call.acts) this.#noteOthers(call, "acted");
     if (call.acts || call.kind === "sleep" || call.kind === "checkpoint") this.#noteOthers(call, "handled");
   }

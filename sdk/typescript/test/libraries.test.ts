@@ -61,7 +61,7 @@ async function begin(grpc: string): Promise<void> {
   await before.ended;
 }
 
-/** Ends the sagas that `first` has begun, after a deploy. Returns those that have charged again, and all data. */
+/** Ends the sagas that `first` has begun, after a deploy. Returns those that have charged again or failed, and all data. */
 async function replay(first: (grpc: string) => Promise<void>) {
   const data = directory();
   const { grpc } = await balancer(`--store=file:${data}`);
@@ -70,22 +70,29 @@ async function replay(first: (grpc: string) => Promise<void>) {
   await first(grpc);
   const after = node("test/library-worker.mjs", grpc, url, postgres, "deployed");
   for (const id of LIBRARIES) await c.send(id, "go");
-  for (const id of LIBRARIES) expect((await c.wait(id)).text()).toBe("released");
+  const failed: string[] = [];
+  for (const id of LIBRARIES)
+    await c.wait(id).then(
+      (result) => expect(result.text()).toBe("released"),
+      (error: { reason?: string }) => failed.push(`${id} ${error.reason}`),
+    );
   after.child.kill("SIGKILL");
   await after.ended;
   const files = readdirSync(data, { recursive: true }).map((name) => join(data, String(name)));
   const stored = Buffer.concat(
     files.filter((file) => statSync(file).isFile()).map((file) => readFileSync(file)),
   );
-  return { charged: LIBRARIES.filter((id) => after.output().includes(`charge ${id}`)), stored };
+  return { charged: LIBRARIES.filter((id) => after.output().includes(`charge ${id}`)), failed, stored };
 }
 
 test("after a deploy, each saga keeps its branch, and the store has no secret", async () => {
-  const { charged, stored } = await replay(begin);
+  const { charged, failed, stored } = await replay(begin);
+  expect(failed).toEqual([]);
   expect([charged, stored.includes("t_pkey"), stored.includes("SECRET")]).toEqual([[], true, false]);
 });
 
-test("a journal of 0.5.0 is replayed, and only what its copies lack runs again", async () => {
-  const { charged } = await replay((grpc) => playBack("libraries-0.5.0.json", grpc, "saga"));
-  expect(charged).toEqual(["ai", "axios", "response"]);
+test("a journal of 0.5.0 is replayed, and no step runs again for what its copies lack", async () => {
+  const { charged, failed } = await replay((grpc) => playBack("libraries-0.5.0.json", grpc, "saga"));
+  expect(charged).toEqual([]);
+  expect(failed).toEqual(["ai", "axios", "response"].map((id) => `${id} STEP_OUTCOME_CHANGED`));
 });

@@ -39,13 +39,14 @@ def replay(shop, sync, cases):
     return [sync.get(case).error for case in cases], calls
 
 
-def test_copy_has_what_handlers_read_and_a_step_runs_again_only_for_the_rest(shop, sync, database):
+def test_copy_has_what_handlers_read_and_no_step_runs_again_for_the_rest(shop, sync, database):
     for case in COPIED + LACKING:
         sync.enqueue("look", True, id=case)
     begin(shop, sync, COPIED + LACKING)
     errors, calls = replay(shop, sync, COPIED + LACKING)
-    assert [error for error in errors if error.reason != "DECLINED"] == []
-    assert calls == Counter(COPIED + 2 * LACKING)
+    reasons = ["DECLINED"] * len(COPIED) + ["STEP_OUTCOME_CHANGED"] * len(LACKING)
+    assert [error.reason for error in errors] == reasons
+    assert calls == Counter(COPIED + LACKING)
     assert "Logging error" not in shop.log() and "Exception ignored" not in shop.log()
 
 

@@ -203,7 +203,7 @@ func (c *Client) submitLarge(ctx context.Context, t *Task, in input) (*pb.Submit
 			continue
 		}
 		neverRan := e.Reason == string(reason.Draining) && (e.Metadata["attempts"] == "" || e.Metadata["attempts"] == "0")
-		broken := e.Code == codes.Unavailable && e.Reason == ""
+		broken := isBreak(e) && !tooLarge(e) // after the headers, a break at a proxy is not UNAVAILABLE
 		if broken && failedCheck(err) {
 			neverRan, broken = true, false
 		}

@@ -69,7 +69,8 @@ const (
 // with the time to wait.
 //
 // SUBMIT AGAIN SAFELY. When a call breaks without a verdict (UNAVAILABLE without a
-// reason), the task may have run. To run it no more often than necessary:
+// reason; behind a proxy also INTERNAL, UNKNOWN or CANCELLED), the task may have run. To
+// run it no more often than necessary:
 //
 //   - Choose the task_id, a UUIDv7 for example, and store it before the first call.
 //   - With Enqueue, send the same task with the same task_id again until there is a
@@ -587,7 +588,8 @@ type TaskService_ReadOutputClient = grpc.ServerStreamingClient[ReadOutputRespons
 // with the time to wait.
 //
 // SUBMIT AGAIN SAFELY. When a call breaks without a verdict (UNAVAILABLE without a
-// reason), the task may have run. To run it no more often than necessary:
+// reason; behind a proxy also INTERNAL, UNKNOWN or CANCELLED), the task may have run. To
+// run it no more often than necessary:
 //
 //   - Choose the task_id, a UUIDv7 for example, and store it before the first call.
 //   - With Enqueue, send the same task with the same task_id again until there is a

@@ -13,7 +13,10 @@ import (
 
 // registrar registers services whose unary requests are read after the interceptors have
 // admitted the call. The generated handlers read and decode them first.
-type registrar struct{ *grpc.Server }
+type registrar struct {
+	*grpc.Server
+	events *lifecycle
+}
 
 // RegisterService implements grpc.ServiceRegistrar.
 func (r registrar) RegisterService(generated *grpc.ServiceDesc, service any) {
@@ -22,7 +25,14 @@ func (r registrar) RegisterService(generated *grpc.ServiceDesc, service any) {
 	for i, m := range generated.Methods {
 		info := &grpc.UnaryServerInfo{Server: service, FullMethod: "/" + desc.ServiceName + "/" + m.MethodName}
 		handle := func(ctx context.Context, recv any) (any, error) {
-			return m.Handler(service, ctx, func(to any) error { return receive(recv.(func(any) error), new(wire.Request), to) }, nil)
+			decode := func(request any) error {
+				err := receive(recv.(func(any) error), new(wire.Request), request)
+				if err == nil {
+					r.events.preventRepeat(ctx, request)
+				}
+				return err
+			}
+			return m.Handler(service, ctx, decode, nil)
 		}
 		desc.Methods[i].Handler = func(_ any, ctx context.Context, recv func(any) error, intercept grpc.UnaryServerInterceptor) (any, error) {
 			return intercept(ctx, recv, info, handle)

@@ -18,6 +18,7 @@ const minPieceLimit = time.Minute
 
 // StreamCall sends the pieces of a task's answer and its outcome, unless the client leaves or stops reading.
 func (s *taskService) StreamCall(req *pb.SubmitRequest, stream grpc.ServerStreamingServer[pb.StreamCallResponse]) error {
+	s.events.preventRepeat(stream.Context(), req)
 	interrupted := make(chan error, 1)
 	o := api.StreamOptions{Interrupt: func(err error) { interrupted <- err }}
 	limit := max(s.limits.SendLimit, minPieceLimit)

@@ -4221,7 +4221,8 @@ export const OutputKindSchema: GenEnum<OutputKind> = /*@__PURE__*/
  * with the time to wait.
  *
  * SUBMIT AGAIN SAFELY. When a call breaks without a verdict (UNAVAILABLE without a
- * reason), the task may have run. To run it no more often than necessary:
+ * reason; behind a proxy also INTERNAL, UNKNOWN or CANCELLED), the task may have run. To
+ * run it no more often than necessary:
  *
  * - Choose the task_id, a UUIDv7 for example, and store it before the first call.
  * - With Enqueue, send the same task with the same task_id again until there is a

@@ -11,6 +11,8 @@ auth: /etc/reparto/auth.yaml
 
 store: file:/var/lib/reparto
 drain-timeout: 30s
+# With several balancers behind a proxy: keep serving until the proxy has noticed the stop.
+#shutdown-delay: 5s
 
 # For background jobs: retry for about 8 hours, and keep failures for a week. The defaults
 # suit remote calls.

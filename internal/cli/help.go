@@ -68,7 +68,7 @@ var flagGroups = []flagGroup{
 	{"Ports", words("grpc http"), words("http-* rpc rpc-* pprof channelz bypass-scheduler ready-file local-health")},
 	{"Store", words("store blobs"), words("default-store store-* checkpoints checkpoint-limit blobs-* blob-*")},
 	{"Schedules", nil, words("schedules schedule-* max-schedule*")},
-	{"Several balancers", nil, words("node cluster lease one-address pg-connections migrate outbox link link-grace handover-after")},
+	{"Several balancers", nil, words("node cluster lease one-address shutdown-delay pg-connections migrate outbox link link-grace handover-after")},
 	{
 		"Tasks", words("run-at delay priority key timeout metadata max-attempts ttl retention drain-timeout default-timeout " +
 			"backoff max-backoff default-retention failed-retention"),

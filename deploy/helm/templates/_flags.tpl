@@ -1,3 +1,8 @@
+{{/* Until the Service has forgotten a pod, the pod should serve. A single one has no substitute. */}}
+{{- define "reparto.shutdownSeconds" -}}
+{{- ternary 5 0 (gt (int .Values.balancer.replicas) 1) }}
+{{- end }}
+
 {{/* The flags that the chart gives a balancer, as a YAML list. */}}
 {{- define "reparto.ownFlags" -}}
 {{- $b := .Values.balancer }}
@@ -10,6 +15,9 @@
 - --legacy-clients=
 - --legacy-workers=
 - --log=json
+{{- with include "reparto.shutdownSeconds" . | int }}
+- --shutdown-delay={{ . }}s
+{{- end }}
 - --drain-timeout={{ default 30 $b.drainSeconds | int }}s
 {{- if eq $b.store "volume" }}
 - --store=file:/data/store

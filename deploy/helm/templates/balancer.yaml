@@ -8,8 +8,8 @@
 {{- $secrets := dict "config" $b.secret "auth" $b.authSecret "aws" $b.blobsSecret "ca" $b.caSecret "tls" .Values.tlsSecret }}
 {{- $workload := dict "root" . "component" "balancer" "annotations" $annotations "env" $env "secrets" $secrets }}
 {{- $labels := include "reparto.labels" $workload }}
-{{- /* Until the Service has forgotten a pod, the pod should serve. A single one has no substitute. */}}
-{{- $preStop := ternary 5 0 $several }}
+{{- /* A balancer may take its --shutdown-delay twice before it drains. */}}
+{{- $delays := mul 2 (include "reparto.shutdownSeconds" .) }}
 {{- /*
 Workers must find a new balancer by DNS before the next one stops. Older controllers ignore
 minReadySeconds under the policy Parallel, which can't be changed, so there a pod gets ready that late.
@@ -41,7 +41,7 @@ spec:
     metadata: {{- include "reparto.podMetadata" $workload | nindent 6 }}
     spec:
       {{- include "reparto.pod" $workload | nindent 6 }}
-      terminationGracePeriodSeconds: {{ add $preStop (default 30 $b.drainSeconds) 15 }}
+      terminationGracePeriodSeconds: {{ add $delays (default 30 $b.drainSeconds) 15 }}
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
@@ -55,7 +55,7 @@ spec:
           ports:
             - {name: grpc, containerPort: 9090}
             - {name: http, containerPort: 8080}
-          # /healthz answers while the balancer drains; /readyz does not, nor while its store fails.
+          # /readyz fails while the balancer stops, and while its store fails; /healthz does not.
           startupProbe: {httpGet: {path: /healthz, port: http, scheme: {{ $scheme }}}, periodSeconds: 2, timeoutSeconds: 2, failureThreshold: 300}
           livenessProbe: {httpGet: {path: /healthz, port: http, scheme: {{ $scheme }}}, periodSeconds: 10, timeoutSeconds: 5, failureThreshold: 6}
           readinessProbe:
@@ -66,9 +66,6 @@ spec:
             {{- if and $several (not $knowsMinReady) }}
             initialDelaySeconds: {{ $apart }}
             {{- end }}
-          {{- if $preStop }}
-          lifecycle: {preStop: {sleep: {seconds: {{ $preStop }}}}}
-          {{- end }}
           {{- include "reparto.container" $workload | nindent 10 }}
           volumeMounts:
             {{- include "reparto.mounts" $workload | nindent 12 }}

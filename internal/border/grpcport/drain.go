@@ -22,6 +22,16 @@ const (
 	lookEvery = idleFor / 10
 )
 
+// TurnUnready sets the health to NOT_SERVING for good, so that proxies choose other balancers. The Server goes on
+// serving all calls.
+func (s *Server) TurnUnready() {
+	s.health.Shutdown()
+	s.events.unreadyOnce.Do(func() { close(s.events.unready) })
+}
+
+// IsUnready reports whether TurnUnready, Drain or Close has been called.
+func (s *Server) IsUnready() bool { return isClosed(s.events.unready) }
+
 // Drain sets the health to NOT_SERVING, refuses new tasks and workers with DRAINING, and
 // asks workers to finish and reconnect. It returns once no task is running and every
 // outcome has been sent, or with ctx's error if ctx ends first.
@@ -32,8 +42,8 @@ const (
 // read while they are idle. After the send limit it also closes the connections of peers
 // that do not read and of workers that do not leave.
 func (s *Server) Drain(ctx context.Context) error {
-	s.health.Shutdown()
-	s.events.once.Do(func() { close(s.events.draining) })
+	s.TurnUnready()
+	s.events.drainingOnce.Do(func() { close(s.events.draining) })
 	if err := s.backend.Drain(ctx); err != nil {
 		return err
 	}
@@ -72,8 +82,8 @@ func (s *Server) AwaitResponses(ctx context.Context) {
 	}
 }
 
-// Draining returns a channel that is closed when Drain begins.
-func (s *Server) Draining() <-chan struct{} { return s.events.draining }
+// IsDraining reports whether Drain or Close has been called.
+func (s *Server) IsDraining() bool { return isClosed(s.events.draining) }
 
 // endWithDrain ends the streams of other services, such as health, when all tasks are
 // done. Their handlers do not know of Drain; they return when the stream has ended.

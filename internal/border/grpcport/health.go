@@ -23,7 +23,7 @@ type healthService struct {
 	*health.Server
 	services *api.Services
 	backend  api.Methods
-	draining <-chan struct{}
+	unready  <-chan struct{}
 }
 
 // RegisterHealth makes another gRPC server answer health checks for the balancer's own services, and nothing else.
@@ -37,12 +37,8 @@ func (h healthService) ofWorkers(service string) healthpb.HealthCheckResponse_Se
 	if !known {
 		return healthpb.HealthCheckResponse_SERVICE_UNKNOWN
 	}
-	select {
-	case <-h.draining:
-	default:
-		if m.Offered {
-			return healthpb.HealthCheckResponse_SERVING
-		}
+	if m.Offered && !isClosed(h.unready) {
+		return healthpb.HealthCheckResponse_SERVING
 	}
 	return healthpb.HealthCheckResponse_NOT_SERVING
 }
@@ -67,7 +63,7 @@ func (h healthService) Watch(r *healthpb.HealthCheckRequest, stream healthpb.Hea
 	if r.GetService() == "" || method.Reserved(r.GetService()) {
 		return h.Server.Watch(r, stream)
 	}
-	sent, draining := healthpb.HealthCheckResponse_UNKNOWN, h.draining
+	sent, unready := healthpb.HealthCheckResponse_UNKNOWN, h.unready
 	for {
 		changed := h.backend.MethodsChanged()
 		if s := h.ofWorkers(r.GetService()); s != sent {
@@ -78,8 +74,8 @@ func (h healthService) Watch(r *healthpb.HealthCheckRequest, stream healthpb.Hea
 		}
 		select {
 		case <-changed:
-		case <-draining:
-			draining = nil
+		case <-unready:
+			unready = nil
 		case <-stream.Context().Done():
 			return stream.Context().Err()
 		}

@@ -56,14 +56,12 @@ func (s *Server) methodHandler(interceptors []grpc.UnaryServerInterceptor) grpc.
 	}
 }
 
-// albHealth answers api.ALBHealthCheck: healthy until the server drains.
+// albHealth answers api.ALBHealthCheck: healthy until the server turns unready.
 func (s *Server) albHealth() error {
-	select {
-	case <-s.events.draining:
+	if s.IsUnready() {
 		return api.Refuse(dispatch.ErrDraining)
-	default:
-		return api.UnknownMethod(api.ALBHealthCheck)
 	}
+	return api.UnknownMethod(api.ALBHealthCheck)
 }
 
 // callMethod reads the request of an admitted call, and returns its response.

@@ -168,8 +168,14 @@ func TestHelm_Objects_FitEachOther(t *testing.T) {
 		}
 	}
 	pod := several.balancers.Spec.Template.Spec
-	if left := *pod.TerminationGracePeriodSeconds - pod.Containers[0].Lifecycle.PreStop.Sleep.Seconds; left != 45 || several.budget.Spec.MaxUnavailable.IntValue() != 1 {
-		t.Errorf("a balancer has %d s to stop, and the budget is %v", left, several.budget.Spec.MaxUnavailable)
+	if grace := *pod.TerminationGracePeriodSeconds; grace != 55 || several.budget.Spec.MaxUnavailable.IntValue() != 1 {
+		t.Errorf("a balancer has %d s to stop, and the budget is %v", grace, several.budget.Spec.MaxUnavailable)
+	}
+	delays := func(r *release) bool {
+		return slices.Contains(r.balancers.Spec.Template.Spec.Containers[0].Command, "--shutdown-delay=5s")
+	}
+	if delays(one) || !delays(several) {
+		t.Errorf("a lone balancer delays its shutdown: %t; several do: %t", delays(one), delays(several))
 	}
 	if one.budget.Name != "" || one.scaler.Name != "" || several.scaler.Spec.Target.Name != several.workers.Name || several.workers.Spec.Replicas != nil {
 		t.Error("a budget or a scaler is where it should not be, or the scaler has another target")

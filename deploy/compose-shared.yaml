@@ -22,6 +22,7 @@ x-balancer: &balancer
   image: reparto
   environment:
     PGPASSWORD: reparto
+    REPARTO_SHUTDOWN_DELAY: 5s # the proxy needs up to 3 s to notice that a balancer stops
     REPARTO_OUTBOX: "true" # relays the tasks of transactions in this database; see docs/guides/transactions.md
     REPARTO_LINK: amqp://reparto:reparto@rabbitmq/
     REPARTO_BLOBS: s3://tasks/reparto?endpoint=http://s3:7070&public-endpoint=http://s3.localhost:7070&path-style=1
@@ -40,7 +41,7 @@ x-balancer: &balancer
   tmpfs: [/tmp]
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
-  stop_grace_period: 45s
+  stop_grace_period: 55s
   # A balancer exits with code 4 if others have adopted its tasks. It must start again.
   restart: always
 
@@ -140,6 +141,7 @@ configs:
           log global
           mode http
           option http-no-delay
+          option abortonclose
           timeout connect 2s
           timeout client 1h
           timeout server 1h
@@ -156,7 +158,7 @@ configs:
           parse-resolv-conf
       frontend reparto
           .if defined(WITH_TLS)
-          bind :9090 ssl crt /tls/balancer.pem alpn h2,http/1.1
+          bind :9090 ssl crt /tls/balancer.pem alpn http/1.1,h2 # gRPC offers only h2
           .else
           bind :9090 # HAProxy recognizes HTTP/2 by its first bytes
           .endif
@@ -165,10 +167,13 @@ configs:
           acl grpc req.hdr(content-type) -m beg application/grpc+ application/grpc;
           acl needs_store path_beg /reparto.v1.TaskService/ /reparto.v1.ScheduleService/ /reparto.v1.PayloadService/PrepareDownload
           acl submits path_beg /reparto.v1.TaskService/Submit /reparto.v1.TaskService/StreamCall
+          acl streams path_end /SubmitStream /StreamCall /EnqueueStream /WatchTasks /ReadOutput
           # The console counts failed sign-ins for each visitor.
           http-request set-header X-Forwarded-For %[src] if { path /console/signin }
-          use_backend web_durable if !grpc { nbsrv(web_durable) gt 0 }
-          use_backend web if !grpc
+          http-request return status 505 content-type text/plain string "use HTTP/1.1 for /http/" if !grpc { path_beg /http/ } { fc_http_major 2 }
+          use_backend relay if !grpc
+          use_backend durable_streams if streams needs_store !submits { nbsrv(durable) gt 0 }
+          use_backend streams if streams
           use_backend durable if needs_store !submits { nbsrv(durable) gt 0 }
           default_backend balancers
       backend balancers
@@ -184,14 +189,31 @@ configs:
           option httpchk GET /readyz
           server balancer-a balancer-a:9090 proto h2 alpn h2 check-proto h1
           server balancer-b balancer-b:9090 proto h2 alpn h2 check-proto h1
+      backend streams
+          balance leastconn
+          server balancer-a balancer-a:9090 proto h2 alpn h2 max-reuse 0 no-check track balancers/balancer-a
+          server balancer-b balancer-b:9090 proto h2 alpn h2 max-reuse 0 no-check track balancers/balancer-b
+      backend durable_streams
+          balance leastconn
+          server balancer-a balancer-a:9090 proto h2 alpn h2 max-reuse 0 no-check track durable/balancer-a
+          server balancer-b balancer-b:9090 proto h2 alpn h2 max-reuse 0 no-check track durable/balancer-b
+      backend relay
+          option http-server-close
+          server self 127.0.0.1:8079 no-check no-ssl
+      frontend relayed
+          bind 127.0.0.1:8079
+          use_backend web_durable if { nbsrv(web_durable) gt 0 }
+          default_backend web
       backend web
           balance leastconn
+          http-reuse always
           option httpchk GET /readyz
           http-check expect ! rstring ^draining
           server balancer-a balancer-a:8080
           server balancer-b balancer-b:8080
       backend web_durable
           balance leastconn
+          http-reuse always
           option httpchk GET /readyz
           server balancer-a balancer-a:8080
           server balancer-b balancer-b:8080

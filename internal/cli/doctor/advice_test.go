@@ -323,14 +323,14 @@ func TestCaddy_EndsStreams_IsReported(t *testing.T) {
 	for _, limit := range testkit.Scale([]string{"read_body 1s"}, []string{"read_body 1s", "write 1s"}) {
 		b := freshBalancer(t)
 		r := b.behind(t, "caddy", with(configOfCaddy, limit)).examine(t, Options{Idle: idleFor, Largest: -1})
-		r.want(t, "proxy", OK, "Caddy is in between", "header server")
+		r.want(t, "proxy", OK, "Caddy is in between", "its header")
 		r.cutAfterASecond(t, "idle-client")
 		r.cutAfterASecond(t, "idle-worker")
 		r.lines(t, caddy, "read_body 0s", "write 0s", "read_body_idle 1h")
 		if len(r.Advice) != 1 {
 			t.Fatalf("advice for others too, or for none: %+v", r.Advice)
 		}
-		known := r.Advice[0].Lines[:2] // Debian's Caddy does not support the third
+		known := r.Advice[0].Lines[:2] // the third needs a newer Caddy
 		b.behind(t, "caddy", with(configOfCaddy, known...)).examine(t, Options{Idle: idleFor}).mended(t)
 	}
 }

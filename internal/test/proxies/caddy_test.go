@@ -1,10 +1,13 @@
 package proxies
 
 import (
+	"errors"
+	"fmt"
 	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -22,11 +25,22 @@ func startCaddy(t *testing.T, balancer string) (clients, workers string) {
 	return p.address, p.direct[0]
 }
 
+// caddyProgram returns the path of a Caddy that is new enough for the shipped files. That of Debian 12 is not.
+func caddyProgram(t *testing.T) string {
+	t.Helper()
+	path := testkit.Program(t, "caddy")
+	version, err := exec.Command(path, "version").Output()
+	if err != nil || regexp.MustCompile(`^v?2\.(\d|10)\.`).Match(version) {
+		testkit.Missing(t, "caddy", errors.Join(fmt.Errorf("its version is %q: install 2.11.2 or later", version), err))
+	}
+	return path
+}
+
 func runCaddy(t *testing.T, balancer1, balancer2, text string) *proxy {
 	t.Helper()
 	clients, workers, web := testkit.FreePort(t), testkit.FreePort(t), testkit.FreePort(t)
 	for _, change := range [][2]string{
-		{"{\n\tservers {\n", "{\n\tadmin off\n\tauto_https off\n\tservers {\n"},
+		{"{\n\tservers {\n", "{\n\tadmin off\n\tdefault_bind 127.0.0.1\n\tauto_https off\n\tservers {\n"},
 		{"http://:9090 ", "http://" + clients + " "}, {"http://:9091 ", "http://" + workers + " "}, {"http://:9092 ", "http://" + testkit.FreePort(t) + " "},
 		{"10.0.0.11:9090", balancer1}, {"10.0.0.12:9090", balancer2},
 		{"http://:8080 ", "http://" + web + " "}, {"10.0.0.11:8080", webOf(t, balancer1)}, {"10.0.0.12:8080", webOf(t, balancer2)},
@@ -41,10 +55,10 @@ func runCaddy(t *testing.T, balancer1, balancer2, text string) *proxy {
 	if err := os.WriteFile(config, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	cmd := exec.Command(testkit.Program(t, "caddy"), "run", "--config", config, "--adapter", "caddyfile")
+	cmd := exec.Command(caddyProgram(t), "run", "--config", config, "--adapter", "caddyfile")
 	cmd.Env = append(os.Environ(), "HOME="+dir)
 	p := &proxy{t: t, program: "caddy", address: clients, web: web, direct: [2]string{workers}, running: testkit.Start(t, cmd)}
-	for _, address := range []string{clients, workers} {
+	for _, address := range []string{clients, workers, web} {
 		testkit.Eventually(t, "Caddy listens", func() bool {
 			c, err := net.DialTimeout("tcp", address, time.Second)
 			if err == nil {

@@ -31,8 +31,10 @@ func startComposed(t *testing.T, change ...string) *proxy {
 		t.Fatal(err)
 	}
 	p := &proxy{t: t, program: "haproxy", dir: testkit.SocketDir(t), address: testkit.FreePort(t)}
+	p.web = p.address
 	text := file.Configs["haproxy"].Content
 	change = append(change, " bind :9090 ", " bind "+p.address+" ", "inter 1s", "inter 100ms",
+		" 127.0.0.1:8079", " "+testkit.FreePort(t),
 		"global\n    log", "global\n    stats socket "+filepath.Join(p.dir, "admin.sock")+"\n    log")
 	for i := 0; i < len(change); i += 2 {
 		if !strings.Contains(text, change[i]) {
@@ -46,6 +48,12 @@ func startComposed(t *testing.T, change ...string) *proxy {
 	}
 	p.start()
 	return p
+}
+
+// composedAt returns the changes that give a balancer of compose-shared.yaml its addresses.
+func composedAt(name, address, web string) []string {
+	_, port, _ := strings.Cut(web, ":")
+	return []string{" " + name + ":9090", " " + address + " port " + port, " " + name + ":8080", " " + web + " port " + port}
 }
 
 // TestCompose_ProxyPostgresRabbitMQ_WorkTogether runs what deploy/compose-shared.yaml
@@ -63,9 +71,8 @@ func TestCompose_ProxyPostgresRabbitMQ_WorkTogether(t *testing.T) {
 		b := startBinary(t, "balancer", "--node", name, "--grpc", address, "--http", web, "--store", store, "--link", link, "--cluster", t.Name(),
 			"--legacy-clients", "", "--legacy-workers", "")
 		b.WaitLine("listening for gRPC")
-		_, port, _ := strings.Cut(web, ":")
 		addresses, balancers = append(addresses, address), append(balancers, b)
-		change = append(change, " "+name+":9090", " "+address+" port "+port, " "+name+":8080", " "+web+" port "+port)
+		change = append(change, composedAt(name, address, web)...)
 	}
 	p := startComposed(t, change...)
 	for _, name := range []string{"balancer-a", "balancer-b"} {

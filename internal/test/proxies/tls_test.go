@@ -2,6 +2,7 @@ package proxies
 
 import (
 	"context"
+	"crypto/tls"
 	"slices"
 	"strings"
 	"testing"
@@ -38,6 +39,7 @@ func TestProxy_TLSOnBothSides_Connects(t *testing.T) {
 		startCrew(t, p.direct[0], grpc.WithTransportCredentials(trust))
 		mustEcho(t, dialSDK(t, p.address, client.WithTransportCredentials(trust)), "secret")
 		if program == "haproxy" {
+			wantHTTP1First(t, p.web, ca)
 			testkit.Eventually(t, "the health is asked over TLS too", func() bool { return strings.Contains(p.asks("show stat"), ",L7OK,") })
 		}
 
@@ -59,12 +61,25 @@ func TestProxy_TLSOnBothSides_Connects(t *testing.T) {
 	})
 }
 
-func startTLSBalancer(t *testing.T, shown *securetest.Pair) string {
+// wantHTTP1First checks that a browser or curl gets HTTP/1.1, by which HAProxy shows that an answer broke off.
+func wantHTTP1First(t *testing.T, address string, ca *securetest.CA) {
 	t.Helper()
-	cert, key := shown.Write(t.TempDir(), "balancer")
-	tls, err := secure.Open(t.Context(), secure.Options{Cert: cert, Key: key}, nil)
+	conn, err := tls.Dial("tcp", address, &tls.Config{RootCAs: ca.Pool(), ServerName: "localhost", NextProtos: []string{"h2", "http/1.1"}})
 	if err != nil {
 		t.Fatal(err)
 	}
-	return startBalancerWith(t, server.Options{TLS: tls})
+	defer conn.Close()
+	if got := conn.ConnectionState().NegotiatedProtocol; got != "http/1.1" {
+		t.Errorf("the proxy chooses %q", got)
+	}
+}
+
+func startTLSBalancer(t *testing.T, shown *securetest.Pair) string {
+	t.Helper()
+	cert, key := shown.Write(t.TempDir(), "balancer")
+	secured, err := secure.Open(t.Context(), secure.Options{Cert: cert, Key: key}, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return startBalancerWith(t, server.Options{TLS: secured})
 }

@@ -24,7 +24,7 @@ import (
 // Streaming methods are not served, and the context has no peer. If the balancer identifies
 // callers, the incoming metadata "reparto-principal" names the caller.
 //
-// A call runs at most once: if its worker is lost, the client gets UNAVAILABLE. It runs again
+// Reparto repeats no call: if its worker is lost, the client gets UNAVAILABLE. It runs again
 // instead if the method's idempotency_level is IDEMPOTENT or NO_SIDE_EFFECTS.
 //
 // The zero value is ready to use. Its methods must not be called concurrently.

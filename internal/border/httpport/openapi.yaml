@@ -268,8 +268,8 @@ paths:
         "200": {description: OpenAPI 3.1, content: {application/yaml: {}}}
   /http/{name}/{path}:
     description: >
-      The HTTP server of the workers with --forward NAME=URL. It gets the request for URL/PATH at most once, with
-      its query and most of its headers; docs/guides/http-servers.md has the rules.
+      The HTTP server of the workers with --forward NAME=URL. It gets the request for URL/PATH, with its query and
+      most of its headers. Reparto never repeats the request; docs/guides/http-servers.md has the rules.
     parameters:
       - {name: name, in: path, required: true, schema: {type: string}}
       - {name: path, in: path, required: true, schema: {type: string}, description: "It may have slashes, and must not have /.. in any encoding."}

@@ -24,7 +24,7 @@ class Services:
     worker's event loop, so they must not block. An exception becomes UNKNOWN. When its deadline
     passes, a grpcio client occasionally reports CANCELLED, since the stream is reset just then.
 
-    A call runs at most once: if its worker is lost, the client gets UNAVAILABLE. It runs again
+    Reparto repeats no call: if its worker is lost, the client gets UNAVAILABLE. It runs again
     instead if the method's idempotency_level is IDEMPOTENT or NO_SIDE_EFFECTS. That option and
     reflection need the service's _pb2 module: import it if all its messages are in other files.
 

@@ -172,6 +172,7 @@ configs:
           http-request set-header X-Forwarded-For %[src] if { path /console/signin }
           http-request return status 505 content-type text/plain string "use HTTP/1.1 for /http/" if !grpc { path_beg /http/ } { fc_http_major 2 }
           use_backend relay if !grpc
+          use_backend relay_methods unless { path_beg /reparto. /grpc. }
           use_backend durable_streams if streams needs_store !submits { nbsrv(durable) gt 0 }
           use_backend streams if streams
           use_backend durable if needs_store !submits { nbsrv(durable) gt 0 }
@@ -204,6 +205,17 @@ configs:
           bind 127.0.0.1:8079
           use_backend web_durable if { nbsrv(web_durable) gt 0 }
           default_backend web
+      backend relay_methods
+          option http-server-close
+          server self 127.0.0.1:8078 no-check no-ssl
+      frontend relayed_methods
+          bind 127.0.0.1:8078
+          default_backend methods
+      backend methods
+          balance leastconn
+          http-reuse always
+          server balancer-a balancer-a:9090 proto h2 alpn h2 no-check track balancers/balancer-a
+          server balancer-b balancer-b:9090 proto h2 alpn h2 no-check track balancers/balancer-b
       backend web
           balance leastconn
           http-reuse always

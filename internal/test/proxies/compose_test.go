@@ -34,7 +34,7 @@ func startComposed(t *testing.T, change ...string) *proxy {
 	p.web = p.address
 	text := file.Configs["haproxy"].Content
 	change = append(change, " bind :9090 ", " bind "+p.address+" ", "inter 1s", "inter 100ms",
-		" 127.0.0.1:8079", " "+testkit.FreePort(t),
+		" 127.0.0.1:8079", " "+testkit.FreePort(t), " 127.0.0.1:8078", " "+testkit.FreePort(t),
 		"global\n    log", "global\n    stats socket "+filepath.Join(p.dir, "admin.sock")+"\n    log")
 	for i := 0; i < len(change); i += 2 {
 		if !strings.Contains(text, change[i]) {

@@ -55,7 +55,7 @@ func (p *proxy) places(balancer1, balancer2 string) []string {
 			" bind :9090 ", " bind " + p.address + " ", " bind :9091 ", " bind " + p.direct[0] + " ", " bind :9092 ", " bind " + p.direct[1] + " ",
 			"10.0.0.11:9090", balancer1, "10.0.0.12:9090", balancer2,
 			" bind :8080", " bind " + p.web, "10.0.0.11:8080", webOf(p.t, balancer1), "10.0.0.12:8080", webOf(p.t, balancer2),
-			" 127.0.0.1:8079 ", " " + testkit.FreePort(p.t) + " ",
+			" 127.0.0.1:8079 ", " " + testkit.FreePort(p.t) + " ", " 127.0.0.1:8078 ", " " + testkit.FreePort(p.t) + " ",
 			// Check more often, but give a busy machine as much time for the answer.
 			"inter 1s", "inter 100ms", "    timeout connect 2s\n", "    timeout connect 2s\n    timeout check 1s\n",
 		}

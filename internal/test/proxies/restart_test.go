@@ -112,8 +112,6 @@ func startTraffic(t *testing.T, startProxy func(*testing.T, *fleet) *proxy) *tra
 		s.kinds = slices.Concat(sdkKinds, http1Kinds)
 	case "haproxy": // it refuses the other kinds of HTTP/2
 		s.kinds = slices.Concat(sdkKinds, http1Kinds, []requestKind{postByHTTP2})
-		// A known fault: HAProxy makes gRPC repeat the call of a method; see docs/guides/services.md.
-		s.plainKinds = []requestKind{plainCall}
 	default:
 		s.kinds = slices.Concat(sdkKinds, http1Kinds, http2Kinds)
 	}

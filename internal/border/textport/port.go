@@ -33,7 +33,7 @@ type port struct {
 	open     map[*reader]struct{} // the readers that drain stops
 	count    int
 	warned   time.Time // when refused connections were last logged
-	failed   time.Time // when a failed TLS handshake was last logged
+	failed   time.Time // when mayWarn last returned true
 }
 
 // openPort binds address for name ("clients" or "workers"). It returns nil if address is

@@ -29,6 +29,8 @@ type reader struct {
 	quiet, limit time.Duration
 	// terminated reports whether the last message ended with a line feed.
 	terminated bool
+	// started reports whether next has been called.
+	started bool
 
 	mu      sync.Mutex // guards the fields below and the connection's read deadline
 	stopped bool
@@ -41,12 +43,21 @@ func newReader(conn net.Conn, o *Options) *reader {
 
 // next blocks until the next message that is not blank, and returns it without
 // surrounding white space. The message is valid until the next call. Every error is
-// final: io.EOF at the end of input, errOverlong, errSlow, errStopped, or the
+// final: io.EOF at the end of input, errOverlong, errSlow, errHTTP, errStopped, or the
 // connection's own.
 //
 // The time limit for a partly received message starts again with each call, so only the
 // time spent waiting for the peer counts.
 func (r *reader) next() ([]byte, error) {
+	if r.started {
+		return r.message()
+	}
+	r.started = true
+	return r.first()
+}
+
+// message is next without the check for HTTP.
+func (r *reader) message() ([]byte, error) {
 	var began time.Time
 	for {
 		if r.isStopped() {

@@ -38,8 +38,8 @@ func (p *port) secure(ctx context.Context, plain net.Conn) (conn net.Conn, ok bo
 	return nil, false
 }
 
-// mayWarn reports whether a failed handshake may be logged as a warning: at most one a
-// second, because any peer can cause them.
+// mayWarn reports whether a failed handshake or an HTTP request may be logged as a warning:
+// at most one a second, because any peer can cause them.
 func (p *port) mayWarn() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()

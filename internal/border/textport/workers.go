@@ -42,6 +42,8 @@ func (a *Adapter) serveWorker(ctx, hard context.Context, conn net.Conn, balancer
 	}
 	switch {
 	case errors.Is(err, errRegistration): // logged with the line
+	case errors.Is(err, errHTTP):
+		a.workers.logHTTP(log)
 	case broken(err) != nil:
 		log.Log(ctx, level, "worker disconnected", "error", err)
 	case err == nil, errors.Is(err, errStopped), peerGone(err):

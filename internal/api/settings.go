@@ -48,14 +48,3 @@ func principalToWire(p *auth.Principal) *pb.Principal {
 		Administer: p.Administers(), Monitor: p.Monitors(), Observe: p.Observes(), Payloads: p.SeesPayloads(),
 	}
 }
-
-// authWarningsToWire returns nothing if d is nil, as it is while callers are not identified.
-func authWarningsToWire(d *auth.Directory) (all []*pb.AuthWarning) {
-	if d == nil {
-		return nil
-	}
-	for _, w := range d.Warnings() {
-		all = append(all, &pb.AuthWarning{Principal: w.Principal, Problem: w.Problem, Remedy: w.Remedy})
-	}
-	return all
-}

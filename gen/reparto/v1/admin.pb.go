@@ -4060,10 +4060,8 @@ type GetServerInfoResponse struct {
 	// With `cluster`: the balancers whose tasks no other one has the memory to adopt now, each with the
 	// bytes that are missing. Empty if the caller may not observe.
 	MissingForAdoption map[string]int64 `protobuf:"bytes,31,rep,name=missing_for_adoption,json=missingForAdoption,proto3" json:"missing_for_adoption,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
-	// The dangers in this balancer's auth file. Empty if the caller may not observe.
-	AuthWarnings  []*AuthWarning `protobuf:"bytes,40,rep,name=auth_warnings,json=authWarnings,proto3" json:"auth_warnings,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *GetServerInfoResponse) Reset() {
@@ -4250,76 +4248,6 @@ func (x *GetServerInfoResponse) GetMissingForAdoption() map[string]int64 {
 	return nil
 }
 
-func (x *GetServerInfoResponse) GetAuthWarnings() []*AuthWarning {
-	if x != nil {
-		return x.AuthWarnings
-	}
-	return nil
-}
-
-// AuthWarning is a danger in an auth file that is valid.
-type AuthWarning struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	// The name of the principal that it concerns.
-	Principal string `protobuf:"bytes,1,opt,name=principal,proto3" json:"principal,omitempty"`
-	// What is wrong, and what to do, for people.
-	Problem       string `protobuf:"bytes,2,opt,name=problem,proto3" json:"problem,omitempty"`
-	Remedy        string `protobuf:"bytes,3,opt,name=remedy,proto3" json:"remedy,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *AuthWarning) Reset() {
-	*x = AuthWarning{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[46]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *AuthWarning) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*AuthWarning) ProtoMessage() {}
-
-func (x *AuthWarning) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[46]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use AuthWarning.ProtoReflect.Descriptor instead.
-func (*AuthWarning) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{46}
-}
-
-func (x *AuthWarning) GetPrincipal() string {
-	if x != nil {
-		return x.Principal
-	}
-	return ""
-}
-
-func (x *AuthWarning) GetProblem() string {
-	if x != nil {
-		return x.Problem
-	}
-	return ""
-}
-
-func (x *AuthWarning) GetRemedy() string {
-	if x != nil {
-		return x.Remedy
-	}
-	return ""
-}
-
 // Stall is a reason why a balancer can't make progress.
 type Stall struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -4341,7 +4269,7 @@ type Stall struct {
 
 func (x *Stall) Reset() {
 	*x = Stall{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[47]
+	mi := &file_reparto_v1_admin_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4353,7 +4281,7 @@ func (x *Stall) String() string {
 func (*Stall) ProtoMessage() {}
 
 func (x *Stall) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[47]
+	mi := &file_reparto_v1_admin_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4366,7 +4294,7 @@ func (x *Stall) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stall.ProtoReflect.Descriptor instead.
 func (*Stall) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{47}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *Stall) GetKind() string {
@@ -4438,7 +4366,7 @@ type ServerLimits struct {
 
 func (x *ServerLimits) Reset() {
 	*x = ServerLimits{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[48]
+	mi := &file_reparto_v1_admin_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4450,7 +4378,7 @@ func (x *ServerLimits) String() string {
 func (*ServerLimits) ProtoMessage() {}
 
 func (x *ServerLimits) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[48]
+	mi := &file_reparto_v1_admin_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4463,7 +4391,7 @@ func (x *ServerLimits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServerLimits.ProtoReflect.Descriptor instead.
 func (*ServerLimits) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{48}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *ServerLimits) GetMaxPayloadBytes() int64 {
@@ -4558,7 +4486,7 @@ type GetSettingsRequest struct {
 
 func (x *GetSettingsRequest) Reset() {
 	*x = GetSettingsRequest{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[49]
+	mi := &file_reparto_v1_admin_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4570,7 +4498,7 @@ func (x *GetSettingsRequest) String() string {
 func (*GetSettingsRequest) ProtoMessage() {}
 
 func (x *GetSettingsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[49]
+	mi := &file_reparto_v1_admin_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4583,7 +4511,7 @@ func (x *GetSettingsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSettingsRequest.ProtoReflect.Descriptor instead.
 func (*GetSettingsRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{49}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{48}
 }
 
 type GetSettingsResponse struct {
@@ -4598,7 +4526,7 @@ type GetSettingsResponse struct {
 
 func (x *GetSettingsResponse) Reset() {
 	*x = GetSettingsResponse{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[50]
+	mi := &file_reparto_v1_admin_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4610,7 +4538,7 @@ func (x *GetSettingsResponse) String() string {
 func (*GetSettingsResponse) ProtoMessage() {}
 
 func (x *GetSettingsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[50]
+	mi := &file_reparto_v1_admin_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4623,7 +4551,7 @@ func (x *GetSettingsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSettingsResponse.ProtoReflect.Descriptor instead.
 func (*GetSettingsResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{50}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *GetSettingsResponse) GetSettings() []*Setting {
@@ -4655,7 +4583,7 @@ type Setting struct {
 
 func (x *Setting) Reset() {
 	*x = Setting{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[51]
+	mi := &file_reparto_v1_admin_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4667,7 +4595,7 @@ func (x *Setting) String() string {
 func (*Setting) ProtoMessage() {}
 
 func (x *Setting) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[51]
+	mi := &file_reparto_v1_admin_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4680,7 +4608,7 @@ func (x *Setting) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Setting.ProtoReflect.Descriptor instead.
 func (*Setting) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{51}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *Setting) GetName() string {
@@ -4731,7 +4659,7 @@ type Principal struct {
 
 func (x *Principal) Reset() {
 	*x = Principal{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[52]
+	mi := &file_reparto_v1_admin_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4743,7 +4671,7 @@ func (x *Principal) String() string {
 func (*Principal) ProtoMessage() {}
 
 func (x *Principal) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[52]
+	mi := &file_reparto_v1_admin_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4756,7 +4684,7 @@ func (x *Principal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Principal.ProtoReflect.Descriptor instead.
 func (*Principal) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{52}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *Principal) GetName() string {
@@ -4837,7 +4765,7 @@ type ListNodesRequest struct {
 
 func (x *ListNodesRequest) Reset() {
 	*x = ListNodesRequest{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[53]
+	mi := &file_reparto_v1_admin_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4849,7 +4777,7 @@ func (x *ListNodesRequest) String() string {
 func (*ListNodesRequest) ProtoMessage() {}
 
 func (x *ListNodesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[53]
+	mi := &file_reparto_v1_admin_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4862,7 +4790,7 @@ func (x *ListNodesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNodesRequest.ProtoReflect.Descriptor instead.
 func (*ListNodesRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{53}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{52}
 }
 
 type ListNodesResponse struct {
@@ -4877,7 +4805,7 @@ type ListNodesResponse struct {
 
 func (x *ListNodesResponse) Reset() {
 	*x = ListNodesResponse{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[54]
+	mi := &file_reparto_v1_admin_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4889,7 +4817,7 @@ func (x *ListNodesResponse) String() string {
 func (*ListNodesResponse) ProtoMessage() {}
 
 func (x *ListNodesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[54]
+	mi := &file_reparto_v1_admin_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4902,7 +4830,7 @@ func (x *ListNodesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNodesResponse.ProtoReflect.Descriptor instead.
 func (*ListNodesResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{54}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *ListNodesResponse) GetNodes() []*Node {
@@ -4947,7 +4875,7 @@ type Node struct {
 
 func (x *Node) Reset() {
 	*x = Node{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[55]
+	mi := &file_reparto_v1_admin_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4959,7 +4887,7 @@ func (x *Node) String() string {
 func (*Node) ProtoMessage() {}
 
 func (x *Node) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[55]
+	mi := &file_reparto_v1_admin_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4972,7 +4900,7 @@ func (x *Node) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Node.ProtoReflect.Descriptor instead.
 func (*Node) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{55}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *Node) GetName() string {
@@ -5065,7 +4993,7 @@ type NodeLink struct {
 
 func (x *NodeLink) Reset() {
 	*x = NodeLink{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[56]
+	mi := &file_reparto_v1_admin_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5077,7 +5005,7 @@ func (x *NodeLink) String() string {
 func (*NodeLink) ProtoMessage() {}
 
 func (x *NodeLink) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[56]
+	mi := &file_reparto_v1_admin_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5090,7 +5018,7 @@ func (x *NodeLink) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeLink.ProtoReflect.Descriptor instead.
 func (*NodeLink) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{56}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *NodeLink) GetConnected() bool {
@@ -5168,7 +5096,7 @@ type Journal struct {
 
 func (x *Journal) Reset() {
 	*x = Journal{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[57]
+	mi := &file_reparto_v1_admin_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5180,7 +5108,7 @@ func (x *Journal) String() string {
 func (*Journal) ProtoMessage() {}
 
 func (x *Journal) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[57]
+	mi := &file_reparto_v1_admin_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5193,7 +5121,7 @@ func (x *Journal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Journal.ProtoReflect.Descriptor instead.
 func (*Journal) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{57}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *Journal) GetId() uint32 {
@@ -5529,7 +5457,7 @@ const file_reparto_v1_admin_proto_rawDesc = "" +
 	"\x03run\x18\x03 \x01(\tR\x03run\"\x19\n" +
 	"\x17ReportTextPeersResponse\"0\n" +
 	"\x14GetServerInfoRequest\x12\x18\n" +
-	"\acluster\x18\x01 \x01(\bR\acluster\"\xd5\a\n" +
+	"\acluster\x18\x01 \x01(\bR\acluster\"\xac\a\n" +
 	"\x15GetServerInfoResponse\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\tR\aversion\x12\x1d\n" +
 	"\n" +
@@ -5555,15 +5483,10 @@ const file_reparto_v1_admin_proto_rawDesc = "" +
 	"\bcoverage\x18\x14 \x01(\v2\x14.reparto.v1.CoverageR\bcoverage\x12)\n" +
 	"\x06stalls\x18\x15 \x03(\v2\x11.reparto.v1.StallR\x06stalls\x12\x12\n" +
 	"\x04node\x18\x1e \x01(\tR\x04node\x12k\n" +
-	"\x14missing_for_adoption\x18\x1f \x03(\v29.reparto.v1.GetServerInfoResponse.MissingForAdoptionEntryR\x12missingForAdoption\x12<\n" +
-	"\rauth_warnings\x18( \x03(\v2\x17.reparto.v1.AuthWarningR\fauthWarnings\x1aE\n" +
+	"\x14missing_for_adoption\x18\x1f \x03(\v29.reparto.v1.GetServerInfoResponse.MissingForAdoptionEntryR\x12missingForAdoption\x1aE\n" +
 	"\x17MissingForAdoptionEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"]\n" +
-	"\vAuthWarning\x12\x1c\n" +
-	"\tprincipal\x18\x01 \x01(\tR\tprincipal\x12\x18\n" +
-	"\aproblem\x18\x02 \x01(\tR\aproblem\x12\x16\n" +
-	"\x06remedy\x18\x03 \x01(\tR\x06remedy\"\xb9\x01\n" +
+	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01J\x04\b(\x10)R\rauth_warnings\"\xb9\x01\n" +
 	"\x05Stall\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x1a\n" +
 	"\bfunction\x18\x02 \x01(\tR\bfunction\x12\x18\n" +
@@ -5724,7 +5647,7 @@ func file_reparto_v1_admin_proto_rawDescGZIP() []byte {
 }
 
 var file_reparto_v1_admin_proto_enumTypes = make([]protoimpl.EnumInfo, 8)
-var file_reparto_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 61)
+var file_reparto_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 60)
 var file_reparto_v1_admin_proto_goTypes = []any{
 	(Concern)(0),                       // 0: reparto.v1.Concern
 	(CallOutcome)(0),                   // 1: reparto.v1.CallOutcome
@@ -5780,63 +5703,62 @@ var file_reparto_v1_admin_proto_goTypes = []any{
 	(*ReportTextPeersResponse)(nil),    // 51: reparto.v1.ReportTextPeersResponse
 	(*GetServerInfoRequest)(nil),       // 52: reparto.v1.GetServerInfoRequest
 	(*GetServerInfoResponse)(nil),      // 53: reparto.v1.GetServerInfoResponse
-	(*AuthWarning)(nil),                // 54: reparto.v1.AuthWarning
-	(*Stall)(nil),                      // 55: reparto.v1.Stall
-	(*ServerLimits)(nil),               // 56: reparto.v1.ServerLimits
-	(*GetSettingsRequest)(nil),         // 57: reparto.v1.GetSettingsRequest
-	(*GetSettingsResponse)(nil),        // 58: reparto.v1.GetSettingsResponse
-	(*Setting)(nil),                    // 59: reparto.v1.Setting
-	(*Principal)(nil),                  // 60: reparto.v1.Principal
-	(*ListNodesRequest)(nil),           // 61: reparto.v1.ListNodesRequest
-	(*ListNodesResponse)(nil),          // 62: reparto.v1.ListNodesResponse
-	(*Node)(nil),                       // 63: reparto.v1.Node
-	(*NodeLink)(nil),                   // 64: reparto.v1.NodeLink
-	(*Journal)(nil),                    // 65: reparto.v1.Journal
-	nil,                                // 66: reparto.v1.Worker.LabelsEntry
-	nil,                                // 67: reparto.v1.GetServerInfoResponse.MissingForAdoptionEntry
-	nil,                                // 68: reparto.v1.NodeLink.FreeSlotsEntry
-	(*durationpb.Duration)(nil),        // 69: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil),      // 70: google.protobuf.Timestamp
-	(*descriptorpb.MethodOptions)(nil), // 71: google.protobuf.MethodOptions
+	(*Stall)(nil),                      // 54: reparto.v1.Stall
+	(*ServerLimits)(nil),               // 55: reparto.v1.ServerLimits
+	(*GetSettingsRequest)(nil),         // 56: reparto.v1.GetSettingsRequest
+	(*GetSettingsResponse)(nil),        // 57: reparto.v1.GetSettingsResponse
+	(*Setting)(nil),                    // 58: reparto.v1.Setting
+	(*Principal)(nil),                  // 59: reparto.v1.Principal
+	(*ListNodesRequest)(nil),           // 60: reparto.v1.ListNodesRequest
+	(*ListNodesResponse)(nil),          // 61: reparto.v1.ListNodesResponse
+	(*Node)(nil),                       // 62: reparto.v1.Node
+	(*NodeLink)(nil),                   // 63: reparto.v1.NodeLink
+	(*Journal)(nil),                    // 64: reparto.v1.Journal
+	nil,                                // 65: reparto.v1.Worker.LabelsEntry
+	nil,                                // 66: reparto.v1.GetServerInfoResponse.MissingForAdoptionEntry
+	nil,                                // 67: reparto.v1.NodeLink.FreeSlotsEntry
+	(*durationpb.Duration)(nil),        // 68: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil),      // 69: google.protobuf.Timestamp
+	(*descriptorpb.MethodOptions)(nil), // 70: google.protobuf.MethodOptions
 }
 var file_reparto_v1_admin_proto_depIdxs = []int32{
 	12,  // 0: reparto.v1.ListWorkersResponse.workers:type_name -> reparto.v1.Worker
 	11,  // 1: reparto.v1.ListWorkersResponse.crash_loops:type_name -> reparto.v1.CrashLoop
 	8,   // 2: reparto.v1.ListWorkersResponse.coverage:type_name -> reparto.v1.Coverage
-	69,  // 3: reparto.v1.CrashLoop.last_lost_ago:type_name -> google.protobuf.Duration
-	66,  // 4: reparto.v1.Worker.labels:type_name -> reparto.v1.Worker.LabelsEntry
-	69,  // 5: reparto.v1.Worker.connected_for:type_name -> google.protobuf.Duration
-	69,  // 6: reparto.v1.Worker.last_heard_ago:type_name -> google.protobuf.Duration
+	68,  // 3: reparto.v1.CrashLoop.last_lost_ago:type_name -> google.protobuf.Duration
+	65,  // 4: reparto.v1.Worker.labels:type_name -> reparto.v1.Worker.LabelsEntry
+	68,  // 5: reparto.v1.Worker.connected_for:type_name -> google.protobuf.Duration
+	68,  // 6: reparto.v1.Worker.last_heard_ago:type_name -> google.protobuf.Duration
 	22,  // 7: reparto.v1.Worker.running:type_name -> reparto.v1.Running
-	69,  // 8: reparto.v1.Worker.idle_for_store:type_name -> google.protobuf.Duration
+	68,  // 8: reparto.v1.Worker.idle_for_store:type_name -> google.protobuf.Duration
 	13,  // 9: reparto.v1.Worker.recent:type_name -> reparto.v1.WorkerFigures
-	69,  // 10: reparto.v1.WorkerFigures.run_time:type_name -> google.protobuf.Duration
+	68,  // 10: reparto.v1.WorkerFigures.run_time:type_name -> google.protobuf.Duration
 	0,   // 11: reparto.v1.WorkerFigures.concern:type_name -> reparto.v1.Concern
 	14,  // 12: reparto.v1.WorkerFigures.last_error:type_name -> reparto.v1.RecentError
-	69,  // 13: reparto.v1.RecentError.ago:type_name -> google.protobuf.Duration
+	68,  // 13: reparto.v1.RecentError.ago:type_name -> google.protobuf.Duration
 	12,  // 14: reparto.v1.GetPoolResponse.workers:type_name -> reparto.v1.Worker
 	17,  // 15: reparto.v1.GetPoolResponse.errors:type_name -> reparto.v1.CallErrors
 	8,   // 16: reparto.v1.GetPoolResponse.coverage:type_name -> reparto.v1.Coverage
 	1,   // 17: reparto.v1.CallErrors.outcome:type_name -> reparto.v1.CallOutcome
-	69,  // 18: reparto.v1.CallErrors.first_ago:type_name -> google.protobuf.Duration
+	68,  // 18: reparto.v1.CallErrors.first_ago:type_name -> google.protobuf.Duration
 	14,  // 19: reparto.v1.CallErrors.last:type_name -> reparto.v1.RecentError
 	21,  // 20: reparto.v1.ListPoolProblemsResponse.problems:type_name -> reparto.v1.PoolProblem
 	8,   // 21: reparto.v1.ListPoolProblemsResponse.coverage:type_name -> reparto.v1.Coverage
-	69,  // 22: reparto.v1.PoolProblem.waited:type_name -> google.protobuf.Duration
-	69,  // 23: reparto.v1.PoolProblem.took_alone:type_name -> google.protobuf.Duration
-	69,  // 24: reparto.v1.PoolProblem.took_lately:type_name -> google.protobuf.Duration
-	69,  // 25: reparto.v1.PoolProblem.max_wait:type_name -> google.protobuf.Duration
+	68,  // 22: reparto.v1.PoolProblem.waited:type_name -> google.protobuf.Duration
+	68,  // 23: reparto.v1.PoolProblem.took_alone:type_name -> google.protobuf.Duration
+	68,  // 24: reparto.v1.PoolProblem.took_lately:type_name -> google.protobuf.Duration
+	68,  // 25: reparto.v1.PoolProblem.max_wait:type_name -> google.protobuf.Duration
 	14,  // 26: reparto.v1.PoolProblem.last_error:type_name -> reparto.v1.RecentError
-	69,  // 27: reparto.v1.Running.running_for:type_name -> google.protobuf.Duration
+	68,  // 27: reparto.v1.Running.running_for:type_name -> google.protobuf.Duration
 	25,  // 28: reparto.v1.ListFunctionsResponse.functions:type_name -> reparto.v1.Function
 	8,   // 29: reparto.v1.ListFunctionsResponse.coverage:type_name -> reparto.v1.Coverage
-	69,  // 30: reparto.v1.Function.oldest_age:type_name -> google.protobuf.Duration
+	68,  // 30: reparto.v1.Function.oldest_age:type_name -> google.protobuf.Duration
 	26,  // 31: reparto.v1.Function.dispatch_latency:type_name -> reparto.v1.Latency
 	26,  // 32: reparto.v1.Function.run_time:type_name -> reparto.v1.Latency
 	31,  // 33: reparto.v1.Function.limits:type_name -> reparto.v1.FunctionLimits
 	18,  // 34: reparto.v1.Function.calls:type_name -> reparto.v1.CallRates
-	69,  // 35: reparto.v1.Latency.p50:type_name -> google.protobuf.Duration
-	69,  // 36: reparto.v1.Latency.p99:type_name -> google.protobuf.Duration
+	68,  // 35: reparto.v1.Latency.p50:type_name -> google.protobuf.Duration
+	68,  // 36: reparto.v1.Latency.p99:type_name -> google.protobuf.Duration
 	34,  // 37: reparto.v1.FunctionLimits.rate:type_name -> reparto.v1.Rate
 	34,  // 38: reparto.v1.FunctionLimits.key_rate:type_name -> reparto.v1.Rate
 	35,  // 39: reparto.v1.FunctionLimits.key_weights:type_name -> reparto.v1.KeyWeight
@@ -5844,89 +5766,88 @@ var file_reparto_v1_admin_proto_depIdxs = []int32{
 	6,   // 41: reparto.v1.FunctionLimits.admit:type_name -> reparto.v1.Admit
 	3,   // 42: reparto.v1.FunctionLimits.scope:type_name -> reparto.v1.Scope
 	4,   // 43: reparto.v1.FunctionLimits.key_order:type_name -> reparto.v1.KeyOrder
-	69,  // 44: reparto.v1.FunctionLimits.key_debounce:type_name -> google.protobuf.Duration
+	68,  // 44: reparto.v1.FunctionLimits.key_debounce:type_name -> google.protobuf.Duration
 	32,  // 45: reparto.v1.FunctionLimits.key_max_running_for:type_name -> reparto.v1.KeyMaxRunning
 	33,  // 46: reparto.v1.FunctionLimits.key_rate_for:type_name -> reparto.v1.KeyRate
-	69,  // 47: reparto.v1.FunctionLimits.default_attempt_timeout:type_name -> google.protobuf.Duration
-	69,  // 48: reparto.v1.FunctionLimits.default_retention:type_name -> google.protobuf.Duration
-	69,  // 49: reparto.v1.FunctionLimits.key_debounce_max:type_name -> google.protobuf.Duration
+	68,  // 47: reparto.v1.FunctionLimits.default_attempt_timeout:type_name -> google.protobuf.Duration
+	68,  // 48: reparto.v1.FunctionLimits.default_retention:type_name -> google.protobuf.Duration
+	68,  // 49: reparto.v1.FunctionLimits.key_debounce_max:type_name -> google.protobuf.Duration
 	2,   // 50: reparto.v1.FunctionLimits.balance:type_name -> reparto.v1.Balance
-	69,  // 51: reparto.v1.FunctionLimits.max_wait:type_name -> google.protobuf.Duration
+	68,  // 51: reparto.v1.FunctionLimits.max_wait:type_name -> google.protobuf.Duration
 	34,  // 52: reparto.v1.KeyRate.rate:type_name -> reparto.v1.Rate
-	69,  // 53: reparto.v1.Rate.per:type_name -> google.protobuf.Duration
+	68,  // 53: reparto.v1.Rate.per:type_name -> google.protobuf.Duration
 	31,  // 54: reparto.v1.SetFunctionLimitsRequest.limits:type_name -> reparto.v1.FunctionLimits
 	31,  // 55: reparto.v1.GetFunctionLimitsResponse.limits:type_name -> reparto.v1.FunctionLimits
 	42,  // 56: reparto.v1.ListKeysResponse.keys:type_name -> reparto.v1.Key
 	8,   // 57: reparto.v1.ListKeysResponse.coverage:type_name -> reparto.v1.Coverage
-	69,  // 58: reparto.v1.Key.next_token_in:type_name -> google.protobuf.Duration
-	69,  // 59: reparto.v1.Key.oldest_age:type_name -> google.protobuf.Duration
+	68,  // 58: reparto.v1.Key.next_token_in:type_name -> google.protobuf.Duration
+	68,  // 59: reparto.v1.Key.oldest_age:type_name -> google.protobuf.Duration
 	8,   // 60: reparto.v1.DrainWorkerResponse.coverage:type_name -> reparto.v1.Coverage
 	49,  // 61: reparto.v1.ListTextPeersResponse.text_peers:type_name -> reparto.v1.TextPeer
 	8,   // 62: reparto.v1.ListTextPeersResponse.coverage:type_name -> reparto.v1.Coverage
 	7,   // 63: reparto.v1.TextPeer.kind:type_name -> reparto.v1.TextPeerKind
-	69,  // 64: reparto.v1.TextPeer.first_seen_ago:type_name -> google.protobuf.Duration
-	69,  // 65: reparto.v1.TextPeer.last_seen_ago:type_name -> google.protobuf.Duration
+	68,  // 64: reparto.v1.TextPeer.first_seen_ago:type_name -> google.protobuf.Duration
+	68,  // 65: reparto.v1.TextPeer.last_seen_ago:type_name -> google.protobuf.Duration
 	49,  // 66: reparto.v1.ReportTextPeersRequest.text_peers:type_name -> reparto.v1.TextPeer
-	69,  // 67: reparto.v1.GetServerInfoResponse.uptime:type_name -> google.protobuf.Duration
-	56,  // 68: reparto.v1.GetServerInfoResponse.limits:type_name -> reparto.v1.ServerLimits
-	70,  // 69: reparto.v1.GetServerInfoResponse.time:type_name -> google.protobuf.Timestamp
-	60,  // 70: reparto.v1.GetServerInfoResponse.caller:type_name -> reparto.v1.Principal
+	68,  // 67: reparto.v1.GetServerInfoResponse.uptime:type_name -> google.protobuf.Duration
+	55,  // 68: reparto.v1.GetServerInfoResponse.limits:type_name -> reparto.v1.ServerLimits
+	69,  // 69: reparto.v1.GetServerInfoResponse.time:type_name -> google.protobuf.Timestamp
+	59,  // 70: reparto.v1.GetServerInfoResponse.caller:type_name -> reparto.v1.Principal
 	8,   // 71: reparto.v1.GetServerInfoResponse.coverage:type_name -> reparto.v1.Coverage
-	55,  // 72: reparto.v1.GetServerInfoResponse.stalls:type_name -> reparto.v1.Stall
-	67,  // 73: reparto.v1.GetServerInfoResponse.missing_for_adoption:type_name -> reparto.v1.GetServerInfoResponse.MissingForAdoptionEntry
-	54,  // 74: reparto.v1.GetServerInfoResponse.auth_warnings:type_name -> reparto.v1.AuthWarning
-	69,  // 75: reparto.v1.Stall.stalled_for:type_name -> google.protobuf.Duration
-	69,  // 76: reparto.v1.ServerLimits.default_timeout:type_name -> google.protobuf.Duration
-	69,  // 77: reparto.v1.ServerLimits.max_timeout:type_name -> google.protobuf.Duration
-	69,  // 78: reparto.v1.ServerLimits.heartbeat_interval:type_name -> google.protobuf.Duration
-	69,  // 79: reparto.v1.ServerLimits.reconnect_window:type_name -> google.protobuf.Duration
-	59,  // 80: reparto.v1.GetSettingsResponse.settings:type_name -> reparto.v1.Setting
-	60,  // 81: reparto.v1.GetSettingsResponse.principals:type_name -> reparto.v1.Principal
-	63,  // 82: reparto.v1.ListNodesResponse.nodes:type_name -> reparto.v1.Node
-	69,  // 83: reparto.v1.Node.last_beat_ago:type_name -> google.protobuf.Duration
-	65,  // 84: reparto.v1.Node.journals:type_name -> reparto.v1.Journal
-	64,  // 85: reparto.v1.Node.link:type_name -> reparto.v1.NodeLink
-	68,  // 86: reparto.v1.NodeLink.free_slots:type_name -> reparto.v1.NodeLink.FreeSlotsEntry
-	69,  // 87: reparto.v1.NodeLink.round_trip:type_name -> google.protobuf.Duration
-	69,  // 88: reparto.v1.NodeLink.last_heard_ago:type_name -> google.protobuf.Duration
-	71,  // 89: reparto.v1.admin_right:extendee -> google.protobuf.MethodOptions
-	9,   // 90: reparto.v1.AdminService.ListWorkers:input_type -> reparto.v1.ListWorkersRequest
-	23,  // 91: reparto.v1.AdminService.ListFunctions:input_type -> reparto.v1.ListFunctionsRequest
-	15,  // 92: reparto.v1.AdminService.GetPool:input_type -> reparto.v1.GetPoolRequest
-	19,  // 93: reparto.v1.AdminService.ListPoolProblems:input_type -> reparto.v1.ListPoolProblemsRequest
-	52,  // 94: reparto.v1.AdminService.GetServerInfo:input_type -> reparto.v1.GetServerInfoRequest
-	27,  // 95: reparto.v1.AdminService.PauseFunction:input_type -> reparto.v1.PauseFunctionRequest
-	29,  // 96: reparto.v1.AdminService.ResumeFunction:input_type -> reparto.v1.ResumeFunctionRequest
-	36,  // 97: reparto.v1.AdminService.SetFunctionLimits:input_type -> reparto.v1.SetFunctionLimitsRequest
-	38,  // 98: reparto.v1.AdminService.GetFunctionLimits:input_type -> reparto.v1.GetFunctionLimitsRequest
-	40,  // 99: reparto.v1.AdminService.ListKeys:input_type -> reparto.v1.ListKeysRequest
-	43,  // 100: reparto.v1.AdminService.DrainWorker:input_type -> reparto.v1.DrainWorkerRequest
-	45,  // 101: reparto.v1.AdminService.CreateCheckpoint:input_type -> reparto.v1.CreateCheckpointRequest
-	61,  // 102: reparto.v1.AdminService.ListNodes:input_type -> reparto.v1.ListNodesRequest
-	57,  // 103: reparto.v1.AdminService.GetSettings:input_type -> reparto.v1.GetSettingsRequest
-	47,  // 104: reparto.v1.AdminService.ListTextPeers:input_type -> reparto.v1.ListTextPeersRequest
-	50,  // 105: reparto.v1.AdminService.ReportTextPeers:input_type -> reparto.v1.ReportTextPeersRequest
-	10,  // 106: reparto.v1.AdminService.ListWorkers:output_type -> reparto.v1.ListWorkersResponse
-	24,  // 107: reparto.v1.AdminService.ListFunctions:output_type -> reparto.v1.ListFunctionsResponse
-	16,  // 108: reparto.v1.AdminService.GetPool:output_type -> reparto.v1.GetPoolResponse
-	20,  // 109: reparto.v1.AdminService.ListPoolProblems:output_type -> reparto.v1.ListPoolProblemsResponse
-	53,  // 110: reparto.v1.AdminService.GetServerInfo:output_type -> reparto.v1.GetServerInfoResponse
-	28,  // 111: reparto.v1.AdminService.PauseFunction:output_type -> reparto.v1.PauseFunctionResponse
-	30,  // 112: reparto.v1.AdminService.ResumeFunction:output_type -> reparto.v1.ResumeFunctionResponse
-	37,  // 113: reparto.v1.AdminService.SetFunctionLimits:output_type -> reparto.v1.SetFunctionLimitsResponse
-	39,  // 114: reparto.v1.AdminService.GetFunctionLimits:output_type -> reparto.v1.GetFunctionLimitsResponse
-	41,  // 115: reparto.v1.AdminService.ListKeys:output_type -> reparto.v1.ListKeysResponse
-	44,  // 116: reparto.v1.AdminService.DrainWorker:output_type -> reparto.v1.DrainWorkerResponse
-	46,  // 117: reparto.v1.AdminService.CreateCheckpoint:output_type -> reparto.v1.CreateCheckpointResponse
-	62,  // 118: reparto.v1.AdminService.ListNodes:output_type -> reparto.v1.ListNodesResponse
-	58,  // 119: reparto.v1.AdminService.GetSettings:output_type -> reparto.v1.GetSettingsResponse
-	48,  // 120: reparto.v1.AdminService.ListTextPeers:output_type -> reparto.v1.ListTextPeersResponse
-	51,  // 121: reparto.v1.AdminService.ReportTextPeers:output_type -> reparto.v1.ReportTextPeersResponse
-	106, // [106:122] is the sub-list for method output_type
-	90,  // [90:106] is the sub-list for method input_type
-	90,  // [90:90] is the sub-list for extension type_name
-	89,  // [89:90] is the sub-list for extension extendee
-	0,   // [0:89] is the sub-list for field type_name
+	54,  // 72: reparto.v1.GetServerInfoResponse.stalls:type_name -> reparto.v1.Stall
+	66,  // 73: reparto.v1.GetServerInfoResponse.missing_for_adoption:type_name -> reparto.v1.GetServerInfoResponse.MissingForAdoptionEntry
+	68,  // 74: reparto.v1.Stall.stalled_for:type_name -> google.protobuf.Duration
+	68,  // 75: reparto.v1.ServerLimits.default_timeout:type_name -> google.protobuf.Duration
+	68,  // 76: reparto.v1.ServerLimits.max_timeout:type_name -> google.protobuf.Duration
+	68,  // 77: reparto.v1.ServerLimits.heartbeat_interval:type_name -> google.protobuf.Duration
+	68,  // 78: reparto.v1.ServerLimits.reconnect_window:type_name -> google.protobuf.Duration
+	58,  // 79: reparto.v1.GetSettingsResponse.settings:type_name -> reparto.v1.Setting
+	59,  // 80: reparto.v1.GetSettingsResponse.principals:type_name -> reparto.v1.Principal
+	62,  // 81: reparto.v1.ListNodesResponse.nodes:type_name -> reparto.v1.Node
+	68,  // 82: reparto.v1.Node.last_beat_ago:type_name -> google.protobuf.Duration
+	64,  // 83: reparto.v1.Node.journals:type_name -> reparto.v1.Journal
+	63,  // 84: reparto.v1.Node.link:type_name -> reparto.v1.NodeLink
+	67,  // 85: reparto.v1.NodeLink.free_slots:type_name -> reparto.v1.NodeLink.FreeSlotsEntry
+	68,  // 86: reparto.v1.NodeLink.round_trip:type_name -> google.protobuf.Duration
+	68,  // 87: reparto.v1.NodeLink.last_heard_ago:type_name -> google.protobuf.Duration
+	70,  // 88: reparto.v1.admin_right:extendee -> google.protobuf.MethodOptions
+	9,   // 89: reparto.v1.AdminService.ListWorkers:input_type -> reparto.v1.ListWorkersRequest
+	23,  // 90: reparto.v1.AdminService.ListFunctions:input_type -> reparto.v1.ListFunctionsRequest
+	15,  // 91: reparto.v1.AdminService.GetPool:input_type -> reparto.v1.GetPoolRequest
+	19,  // 92: reparto.v1.AdminService.ListPoolProblems:input_type -> reparto.v1.ListPoolProblemsRequest
+	52,  // 93: reparto.v1.AdminService.GetServerInfo:input_type -> reparto.v1.GetServerInfoRequest
+	27,  // 94: reparto.v1.AdminService.PauseFunction:input_type -> reparto.v1.PauseFunctionRequest
+	29,  // 95: reparto.v1.AdminService.ResumeFunction:input_type -> reparto.v1.ResumeFunctionRequest
+	36,  // 96: reparto.v1.AdminService.SetFunctionLimits:input_type -> reparto.v1.SetFunctionLimitsRequest
+	38,  // 97: reparto.v1.AdminService.GetFunctionLimits:input_type -> reparto.v1.GetFunctionLimitsRequest
+	40,  // 98: reparto.v1.AdminService.ListKeys:input_type -> reparto.v1.ListKeysRequest
+	43,  // 99: reparto.v1.AdminService.DrainWorker:input_type -> reparto.v1.DrainWorkerRequest
+	45,  // 100: reparto.v1.AdminService.CreateCheckpoint:input_type -> reparto.v1.CreateCheckpointRequest
+	60,  // 101: reparto.v1.AdminService.ListNodes:input_type -> reparto.v1.ListNodesRequest
+	56,  // 102: reparto.v1.AdminService.GetSettings:input_type -> reparto.v1.GetSettingsRequest
+	47,  // 103: reparto.v1.AdminService.ListTextPeers:input_type -> reparto.v1.ListTextPeersRequest
+	50,  // 104: reparto.v1.AdminService.ReportTextPeers:input_type -> reparto.v1.ReportTextPeersRequest
+	10,  // 105: reparto.v1.AdminService.ListWorkers:output_type -> reparto.v1.ListWorkersResponse
+	24,  // 106: reparto.v1.AdminService.ListFunctions:output_type -> reparto.v1.ListFunctionsResponse
+	16,  // 107: reparto.v1.AdminService.GetPool:output_type -> reparto.v1.GetPoolResponse
+	20,  // 108: reparto.v1.AdminService.ListPoolProblems:output_type -> reparto.v1.ListPoolProblemsResponse
+	53,  // 109: reparto.v1.AdminService.GetServerInfo:output_type -> reparto.v1.GetServerInfoResponse
+	28,  // 110: reparto.v1.AdminService.PauseFunction:output_type -> reparto.v1.PauseFunctionResponse
+	30,  // 111: reparto.v1.AdminService.ResumeFunction:output_type -> reparto.v1.ResumeFunctionResponse
+	37,  // 112: reparto.v1.AdminService.SetFunctionLimits:output_type -> reparto.v1.SetFunctionLimitsResponse
+	39,  // 113: reparto.v1.AdminService.GetFunctionLimits:output_type -> reparto.v1.GetFunctionLimitsResponse
+	41,  // 114: reparto.v1.AdminService.ListKeys:output_type -> reparto.v1.ListKeysResponse
+	44,  // 115: reparto.v1.AdminService.DrainWorker:output_type -> reparto.v1.DrainWorkerResponse
+	46,  // 116: reparto.v1.AdminService.CreateCheckpoint:output_type -> reparto.v1.CreateCheckpointResponse
+	61,  // 117: reparto.v1.AdminService.ListNodes:output_type -> reparto.v1.ListNodesResponse
+	57,  // 118: reparto.v1.AdminService.GetSettings:output_type -> reparto.v1.GetSettingsResponse
+	48,  // 119: reparto.v1.AdminService.ListTextPeers:output_type -> reparto.v1.ListTextPeersResponse
+	51,  // 120: reparto.v1.AdminService.ReportTextPeers:output_type -> reparto.v1.ReportTextPeersResponse
+	105, // [105:121] is the sub-list for method output_type
+	89,  // [89:105] is the sub-list for method input_type
+	89,  // [89:89] is the sub-list for extension type_name
+	88,  // [88:89] is the sub-list for extension extendee
+	0,   // [0:88] is the sub-list for field type_name
 }
 
 func init() { file_reparto_v1_admin_proto_init() }
@@ -5940,7 +5861,7 @@ func file_reparto_v1_admin_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_reparto_v1_admin_proto_rawDesc), len(file_reparto_v1_admin_proto_rawDesc)),
 			NumEnums:      8,
-			NumMessages:   61,
+			NumMessages:   60,
 			NumExtensions: 1,
 			NumServices:   1,
 		},

@@ -136,7 +136,6 @@ func Open(path string, o Options) (*Directory, error) {
 		smallfile.CheckTrusted(o.Log, file)
 	}
 	d.state.Store(newState(r))
-	d.logWarnings()
 	return d, nil
 }
 

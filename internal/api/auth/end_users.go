@@ -75,15 +75,3 @@ func (p *Principal) checkEndUsers(n node, f map[string]node) error {
 	}
 	return nil
 }
-
-// checkUserNames refuses principal names that could collide with those of end users.
-func (r *reader) checkUserNames(list node) error {
-	for _, p := range r.anySubject {
-		for name := range r.byName {
-			if strings.HasPrefix(name, p.UserPrefix()) {
-				return list.errorf("has the name %q, which is like that of an end user of %q; rename one of them", name, p.Name)
-			}
-		}
-	}
-	return nil
-}

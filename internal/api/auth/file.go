@@ -148,7 +148,7 @@ var principalName = regexp.MustCompile(`^[A-Za-z0-9._@:/-]{1,128}$`)
 func (r *reader) principal(n node) error {
 	f, err := n.fields("name", "tokens", "certificates", "subjects", "groups",
 		"submit", "work", "answer", "schedule", "administer", "monitor", "observe", "payloads", "limits", "per_subject",
-		"repeat_successes", "change_children")
+		"repeat_successes", "change_children", "same_users")
 	if err != nil {
 		return err
 	}
@@ -195,7 +195,10 @@ func (r *reader) principal(n node) error {
 			}
 		}
 	}
-	return p.checkEndUsers(n, f)
+	if err := p.checkEndUsers(n, f); err != nil {
+		return err
+	}
+	return r.checkUserIssuers(p, f)
 }
 
 // once reports an error if the key (a token, name or subject) already identifies a

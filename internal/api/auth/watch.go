@@ -48,5 +48,4 @@ func (d *Directory) take(found smallfile.Snapshot) {
 	d.replace(r)
 	d.mu.Unlock()
 	d.opt.Log.Info("principals changed", "file", d.path, "principals", len(r.byName))
-	d.logWarnings()
 }

@@ -160,7 +160,7 @@ func (e *examination) examine(ctx context.Context) (err error) {
 	}
 	for _, check := range []func(context.Context){
 		e.release, e.health, e.stalls, e.cluster, e.workers, e.pools, e.stuckWorkers, e.crashLoops, e.idleSlots,
-		e.rights, e.authFile, e.roundTrip, e.frames, e.clock, e.spread, e.messages, e.volume, e.idle,
+		e.rights, e.roundTrip, e.frames, e.clock, e.spread, e.messages, e.volume, e.idle,
 	} {
 		if ctx.Err() != nil {
 			return nil

@@ -81,11 +81,14 @@ describe.each(["ai", "ai-7"])("with the package %s", (ai) => {
       "one ID for all calls",
       "a tool at the provider",
     ])("%s", async (text) => {
-      await compare(async (chat) => {
-        await chat.say(text);
-        await chat.shows("Done.");
-        await chat.say("next");
-      });
+      await compare(
+        async (chat) => {
+          await chat.say(text);
+          await chat.shows("Done.");
+          await chat.say("next");
+        },
+        { ui: { redactToolErrors: false } },
+      );
     });
 
     test.each([{}, { sendSources: true, sendReasoning: false }])(

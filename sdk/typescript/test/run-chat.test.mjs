@@ -145,3 +145,26 @@ test("a receive that has lost a race to runAgent leaves the signal to the next t
   await c.wait(id);
   expect(script.effects).toEqual([]);
 });
+
+test.each([
+  [undefined, "The tool has failed."],
+  [{ sendReasoning: false }, "The tool has failed."],
+  [{ onError: () => "Oops." }, "Oops."],
+  [{ redactToolErrors: false }, "out of stock"],
+])(
+  "with the option ui %o, the page gets %j for a tool's error, and the log the error",
+  async (ui, errorText) => {
+    const warnings = [];
+    const script = new Script();
+    const c = new FakeClient({ logger: { ...logger, warn: (line) => warnings.push(line) } });
+    c.task("chat", (task, context) => runChat(task, context, script.agent(ai, "ada"), { ui }));
+    const { page, transport } = pageOf(c);
+    await page.sendMessage({ text: "a tool that fails" });
+    expect(page.messages[1].parts).toContainEqual(
+      expect.objectContaining({ type: "tool-broken", errorText }),
+    );
+    expect(await transport.history("c")).toEqual(page.messages);
+    expect(JSON.stringify(script.prompts.at(-1))).toContain("out of stock");
+    expect(warnings).toEqual(["chat: the tool broken has failed: Error: out of stock"]);
+  },
+);

@@ -14,8 +14,9 @@ import { Stop } from "./stop.js";
 import type { Turn } from "./turn.js";
 import { chunksOf, type Asking } from "./ui-stream.js";
 
-/** Without the option `ui`, a page gets no reasoning, files or texts of errors. */
-const DISCREET: UiOptions = { sendReasoning: false, onError: () => "The tool has failed." };
+/** Without the option `ui`, a page gets no reasoning or files. */
+const DISCREET: UiOptions = { sendReasoning: false };
+const TOOL_FAILED = "The tool has failed.";
 const MASKED = "An error occurred.";
 
 export interface ChatOptions extends Pick<AgentOptions, "ui"> {
@@ -32,6 +33,7 @@ export class ChatOutput {
   /** False for a reply that a worker of 0.6.0 has begun, whose replay must make the calls of that release. */
   isCurrentFormat = false;
   readonly #writer: ChatWriter;
+  /** Its `onError` is for the errors of tools. */
   readonly #ui: UiOptions;
   #progress: Progress = { steps: [] };
   /** Present if the page should have this turn already. If a retry continues here after all, it gets these. */
@@ -50,7 +52,9 @@ export class ChatOutput {
       throw new TypeError("invalid replyTo: pass the signal that receive has returned");
     this.stop = new Stop(pass, name, replyTo.id);
     this.#writer = new ChatWriter(pass.context);
-    this.#ui = ui;
+    // The AI SDK's own default shows the errors of tools, which may hold secrets.
+    const { onError = () => TOOL_FAILED, redactToolErrors = true } = ui;
+    this.#ui = { ...ui, onError, redactToolErrors };
   }
 
   /** The messages of the turns that have ended, also if the reply has failed after them. */
@@ -225,14 +229,14 @@ export class ChatOutput {
   }
 
   #textOf(error: NonNullable<Outcome["error"]>): string {
-    const { onError, redactToolErrors = !!onError } = this.#ui;
+    const { onError, redactToolErrors } = this.#ui;
     if (error.message === STOPPED.error!.message) return error.message;
-    if (redactToolErrors) return this.#withheld ? MASKED : this.#masked(thrownOf(error));
+    if (redactToolErrors) return this.#withheld ? TOOL_FAILED : (onError?.(thrownOf(error)) ?? TOOL_FAILED);
     return this.#isVersion6 ? error.message : String(thrownOf(error));
   }
 
   #masked(error: unknown): string {
-    return this.#ui.onError?.(error) ?? MASKED;
+    return this.options.ui?.onError?.(error) ?? MASKED;
   }
 }
 

@@ -30,8 +30,8 @@ export interface AgentOptions {
   /** The signal of a `TaskChatTransport` that this call answers. The output is then for that transport, and no text. */
   replyTo?: { readonly id: string; text(): string };
   /**
-   * What a chat's page gets, with the defaults of a plain route. If `runAgent` does not have it, the page gets no
-   * reasoning, files, preliminary results or texts of errors.
+   * What a chat's page gets, with the defaults of a plain route, but errors are masked. If `runAgent` does not have
+   * it, the page gets no reasoning, files or preliminary results.
    */
   ui?: UiOptions;
 }
@@ -42,9 +42,9 @@ export interface UiOptions {
   sendReasoning?: boolean;
   /** Default: false. */
   sendSources?: boolean;
-  /** Returns the text that the page gets for an error. Default: "An error occurred." */
+  /** Returns the text that the page gets for an error. Default: "An error occurred.", or "The tool has failed." */
   onError?: (error: unknown) => string;
-  /** The errors of tools pass `onError` too. Default: true if `onError` is set. */
+  /** The errors of tools pass `onError` too. If false, the page gets their messages. Default: true. */
   redactToolErrors?: boolean;
   /** Returns metadata for the reply. It gets the parts of each response, and one "start" and one "finish". */
   // eslint-disable-next-line @typescript-eslint/no-explicit-any -- each version of the AI SDK has its own type of part

@@ -8,7 +8,7 @@ import type { Approvals } from "./approvals.js";
 import { apply, belongsTo, watch } from "./changes.js";
 import type { ChatOutput } from "./chat-output.js";
 import { callerOf, CHILD } from "./child-tool.js";
-import { deliver, failure, refusal, STOPPED, type Outcome } from "./outcome.js";
+import { deliver, failure, refusal, STOPPED, thrownOf, type Outcome } from "./outcome.js";
 import type { Pass } from "./pass.js";
 import { withSignal } from "./reply.js";
 import type { Repair, Tool, ToolOptions } from "./settings.js";
@@ -145,14 +145,20 @@ export class Tools {
       await pass.settle();
       await Promise.all(turn.replays);
     }
-    const saved = await pass.step(name, (current) => this.#run(tool, input, options, current), {
+    const saved = await pass.step(name, (current) => this.#run(toolName, tool, input, options, current), {
       attempts: 1,
     });
     return revived(saved, saved.types);
   }
 
   /** A tool that ignores the user's stop runs to its end, so that the model knows what it has done. */
-  async #run(tool: Tool, input: unknown, options: ToolOptions, current: Try): Promise<Outcome> {
+  async #run(
+    toolName: string,
+    tool: Tool,
+    input: unknown,
+    options: ToolOptions,
+    current: Try,
+  ): Promise<Outcome> {
     if (!this.chat) return await run(tool, input, options, current);
     const { stop } = this.chat;
     if (await stop.isRequested()) return STOPPED;
@@ -161,7 +167,10 @@ export class Tools {
       run(tool, input, withSignal(options, stop.signal), { ...current, onYield }),
     );
     const wasAborted = stop.signal.aborted && outcome.error?.name === "AbortError";
-    return wasAborted ? { ...outcome, ...STOPPED } : outcome;
+    if (wasAborted) return { ...outcome, ...STOPPED };
+    // The page gets only a mask, so nobody else would report this error.
+    if (outcome.error) this.pass.log(`the tool ${toolName} has failed: ${String(thrownOf(outcome.error))}`);
+    return outcome;
   }
 
   async #replay(name: string, state?: object): Promise<Outcome> {

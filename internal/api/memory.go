@@ -24,17 +24,38 @@ const (
 	itemBytes    = 192     // an item of output in a response, without its content
 )
 
+// CallMemory is the memory of an accepted call. Until Release, the call's connection is not evicted. The zero value
+// holds nothing.
+type CallMemory struct {
+	account.Holding
+	conn *admission.Connection
+}
+
+// Release gives the memory back. Call it once.
+func (m *CallMemory) Release() {
+	m.Holding.Release()
+	m.conn.Release()
+}
+
 // takeMemory takes memory for the call of ctx, or returns its refusal.
-func (s *shared) takeMemory(ctx context.Context, kind account.Kind, bytes int) (account.Holding, error) {
+func (s *shared) takeMemory(ctx context.Context, kind account.Kind, bytes int) (CallMemory, error) {
 	held, err := s.opt.Account.Take(kind, admission.From(ctx).Owner(), bytes)
-	return held, Refuse(err)
+	if err != nil {
+		return CallMemory{}, Refuse(err)
+	}
+	conn := admission.ConnectionOf(ctx)
+	if !conn.Hold() {
+		held.Release()
+		return CallMemory{}, Refuse(&account.FullError{Kind: kind, Limit: s.opt.Account.Limit()})
+	}
+	return CallMemory{held, conn}, nil
 }
 
 // HoldStream takes memory for a stream that a border serves itself, or returns its refusal.
-func (s *Services) HoldStream(ctx context.Context, method string) (account.Holding, error) {
+func (s *Services) HoldStream(ctx context.Context, method string) (CallMemory, error) {
 	switch method {
 	case pb.TaskService_WatchTasks_FullMethodName, pb.TaskService_ReadOutput_FullMethodName, pb.TaskService_StreamCall_FullMethodName:
-		return account.Holding{}, nil // they take theirs at every border
+		return CallMemory{}, nil // they take theirs at every border
 	}
 	return s.takeMemory(ctx, account.Streams, streamBytes)
 }

@@ -45,6 +45,16 @@ func (s *Server) admit(right admission.Right, r *http.Request) (context.Context,
 	return s.services.Admission().Admit(r.Context(), admission.Request{Credentials: shown, Remote: r.RemoteAddr, Right: right})
 }
 
+// reportRequests reports each request to its connection, so that a full balancer knows which one to evict.
+func reportRequests(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		conn := admission.ConnectionAt(httpport.LocalAddr(r.Context()))
+		conn.BeginRequest()
+		defer conn.EndRequest()
+		next.ServeHTTP(w, r)
+	})
+}
+
 // httpErrors logs errors of net/http, such as failed handshakes, under one message.
 type httpErrors struct{ log *slog.Logger }
 

@@ -11,7 +11,7 @@ import (
 const connectionBytes = 32 << 10
 
 // CountConnections returns a listener whose connections take their memory from an account. It
-// closes and logs those that don't fit.
+// closes and logs those that don't fit. Use it for peers that can't connect again; see also EvictConnections.
 func CountConnections(l net.Listener, a *account.Account, log *slog.Logger) net.Listener {
 	if a == nil || a.Limit() == 0 {
 		return l

@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc/peer"
 
 	"reparto/internal/api"
+	"reparto/internal/api/admission"
 	"reparto/internal/api/auth"
 )
 
@@ -27,6 +28,9 @@ func shown(ctx context.Context) (c auth.Credentials) {
 
 // admitUnary and admitStream are the interceptors that check rights and limits.
 func (s *Server) admitUnary(ctx context.Context, req any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
+	conn := admission.ConnectionOf(ctx)
+	conn.BeginRequest()
+	defer conn.EndRequest()
 	if s.services.Open() { // avoids the cost of a closure
 		resp, err := handler(ctx, req)
 		return resp, s.services.Refusals.Call(ctx, err)
@@ -35,6 +39,9 @@ func (s *Server) admitUnary(ctx context.Context, req any, info *grpc.UnaryServer
 }
 
 func (s *Server) admitStream(service any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) error {
+	conn := admission.ConnectionOf(stream.Context())
+	conn.BeginRequest()
+	defer conn.EndRequest()
 	ctx, caller, err := s.services.Admit(stream.Context(), info.FullMethod, shown(stream.Context()), true)
 	if err != nil {
 		return s.services.Refusals.Call(ctx, err)

@@ -6,6 +6,7 @@ import (
 	"context"
 	"crypto/tls"
 	"log/slog"
+	"net"
 	"net/http"
 	"strings"
 	"sync"
@@ -88,9 +89,15 @@ type address string
 func (address) Network() string  { return "tcp" }
 func (a address) String() string { return string(a) }
 
-// peerOf adds the address of a caller to a context, where the api looks for it.
+// peerOf adds the addresses of a caller's connection to a context, where the api looks for them.
 func peerOf(ctx context.Context, remote string) context.Context {
-	return peer.NewContext(ctx, &peer.Peer{Addr: address(remote)})
+	return peer.NewContext(ctx, &peer.Peer{Addr: address(remote), LocalAddr: LocalAddr(ctx)})
+}
+
+// LocalAddr returns the address at which the request of ctx has arrived, or nil.
+func LocalAddr(ctx context.Context) net.Addr {
+	local, _ := ctx.Value(http.LocalAddrContextKey).(net.Addr)
+	return local
 }
 
 // admit identifies the caller of a method, and checks its right and its limits. After success,

@@ -73,10 +73,11 @@ func (b *Border) knownHost(r *http.Request) bool {
 	if _, err := netip.ParseAddr(name); err == nil || name == "localhost" || slices.ContainsFunc(b.o.Hosts, func(h string) bool { return hostname(h) == name }) {
 		return true
 	}
-	local, _ := r.Context().Value(http.LocalAddrContextKey).(net.Addr)
-	tcp, ok := local.(*net.TCPAddr)
-	if !ok {
+	local := LocalAddr(r.Context())
+	if local == nil || local.Network() != "tcp" {
 		return true // no browser can reach a Unix socket
 	}
-	return !tcp.IP.IsLoopback() && (!strings.Contains(name, ".") || r.URL.Path == "/metrics")
+	at, err := netip.ParseAddrPort(local.String())
+	isReachable := err == nil && !at.Addr().IsLoopback()
+	return isReachable && (!strings.Contains(name, ".") || r.URL.Path == "/metrics")
 }

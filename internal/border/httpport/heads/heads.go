@@ -1,7 +1,7 @@
 // Package heads limits the number of headers of HTTP requests. net/http limits only their bytes, and a short header
 // takes ten times its bytes in memory.
 //
-//	server := &http.Server{Handler: pages, MaxHeaderBytes: 64 << 10}
+//	server := &http.Server{Handler: pages, ConnContext: connContext, ConnState: connState, MaxHeaderBytes: 64 << 10}
 //	heads.Limit(server)
 //	server.Serve(heads.Listener(l))
 package heads

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"golang.org/x/net/http2"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials"
@@ -218,4 +219,37 @@ func TestFullBalancer_CallersKeepTheirConnections_AnswersHealthAndOperator(t *te
 			})
 		})
 	}
+}
+
+func TestStop_ConnectionIgnoresTheRequestToLeave_EndsWithoutAnError(t *testing.T) {
+	withAllPorts(t, func(p *allPorts) {
+		silent := p.dialTCP(p.s.Addr())
+		if p.tls != nil {
+			config := p.tls.Clone()
+			config.NextProtos = []string{http2.NextProtoTLS}
+			silent = tls.Client(silent, config)
+		}
+		_, err := io.WriteString(silent, http2.ClientPreface)
+		p.must(err)
+		frames := http2.NewFramer(silent, silent)
+		p.must(frames.WriteSettings())
+		for acknowledged := false; !acknowledged; {
+			frame, err := frames.ReadFrame()
+			p.must(err)
+			acknowledged = frame.Header().Flags.Has(http2.FlagSettingsAck)
+		}
+		p.must(p.stop())
+	})
+}
+
+func TestHostCheck_ConnectionMayBeEvicted_StillApplies(t *testing.T) {
+	withAllPorts(t, func(p *allPorts) {
+		conn := p.dialHTTP1()
+		_, err := io.WriteString(conn, "GET /v1/tasks HTTP/1.1\r\nHost: printer\r\nConnection: close\r\n\r\n")
+		p.must(err)
+		answer, _ := io.ReadAll(conn)
+		if hasAuth := p.tls != nil; strings.Contains(string(answer), "HOST_NOT_ALLOWED") == hasAuth {
+			p.Errorf("got %s", answer)
+		}
+	})
 }

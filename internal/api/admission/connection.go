@@ -41,7 +41,18 @@ type localAddr struct {
 	conn *Connection
 }
 
-// LocalAddr returns an address in which ConnectionAt finds c. It is no *net.TCPAddr.
+// Network is not "tcp", for which libraries assume a *net.TCPAddr. gRPC's channelz would panic.
+func (*localAddr) Network() string { return "evictable" }
+
+// SocketAddr returns the socket's own address for the local address of a Connection, and any other address as it is.
+func SocketAddr(local net.Addr) net.Addr {
+	if a, ok := local.(*localAddr); ok {
+		return a.Addr
+	}
+	return local
+}
+
+// LocalAddr returns an address in which ConnectionAt finds c; see also SocketAddr.
 func (c *Connection) LocalAddr() net.Addr { return c.local }
 
 // ConnectionAt returns the Connection that has this local address, or nil.

@@ -13,6 +13,7 @@ import (
 
 	"reparto/gen/reason"
 	"reparto/internal/api"
+	"reparto/internal/api/admission"
 	"reparto/internal/wire/netaddr"
 )
 
@@ -73,11 +74,9 @@ func (b *Border) knownHost(r *http.Request) bool {
 	if _, err := netip.ParseAddr(name); err == nil || name == "localhost" || slices.ContainsFunc(b.o.Hosts, func(h string) bool { return hostname(h) == name }) {
 		return true
 	}
-	local := LocalAddr(r.Context())
-	if local == nil || local.Network() != "tcp" {
+	tcp, ok := admission.SocketAddr(LocalAddr(r.Context())).(*net.TCPAddr)
+	if !ok {
 		return true // no browser can reach a Unix socket
 	}
-	at, err := netip.ParseAddrPort(local.String())
-	isReachable := err == nil && !at.Addr().IsLoopback()
-	return isReachable && (!strings.Contains(name, ".") || r.URL.Path == "/metrics")
+	return !tcp.IP.IsLoopback() && (!strings.Contains(name, ".") || r.URL.Path == "/metrics")
 }

@@ -207,9 +207,11 @@ configs:
           default_backend web
       backend relay_methods
           option http-server-close
+          http-response del-header content-length
           server self 127.0.0.1:8078 no-check no-ssl
       frontend relayed_methods
           bind 127.0.0.1:8078
+          http-response set-header content-length 0 if { res.hdr(grpc-status) -m found }
           default_backend methods
       backend methods
           balance leastconn

@@ -12,6 +12,10 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/types/known/emptypb"
+
 	"reparto/client"
 	"reparto/internal/test/testkit"
 )
@@ -30,6 +34,7 @@ func TestProxy_BalancersKilledAndRolled_RequestsRunOnceAndBreakVisibly(t *testin
 				s.endStreamsTogether()
 				s.wantRefusal(forwardedByHTTP2, "505")
 			}
+			s.wantStatusOfUnknownMethod()
 			s.leave()
 
 			release := make(chan struct{})
@@ -208,11 +213,19 @@ func (s *traffic) endStreamsTogether() {
 }
 
 // wantRefusal checks that the proxy refuses a kind of request with this status.
-func (s *traffic) wantRefusal(kind requestKind, status string) {
+func (s *traffic) wantRefusal(kind requestKind, code string) {
 	r, balancer := s.begin(s.t.Context(), s.newCaller(), kind, released)
 	testkit.Receive(s.t, "the end of "+r.id, r.ended)
-	if balancer >= 0 || !strings.HasPrefix(fmt.Sprint(r.err), status) {
-		s.t.Errorf("%s has reached balancer %d, and ends with %v; want %s", r.id, balancer, r.err, status)
+	if balancer >= 0 || !strings.HasPrefix(fmt.Sprint(r.err), code) {
+		s.t.Errorf("%s has reached balancer %d, and ends with %v; want %s", r.id, balancer, r.err, code)
+	}
+}
+
+// wantStatusOfUnknownMethod checks that an error without a message body, which is only headers, passes the proxy.
+func (s *traffic) wantStatusOfUnknownMethod() {
+	err := s.newCaller().plain.Invoke(s.t.Context(), "/test.Answers/Unknown", &emptypb.Empty{}, &emptypb.Empty{})
+	if got := status.Convert(err); got.Code() != codes.Unimplemented || len(got.Details()) == 0 {
+		s.t.Errorf("an unknown method: %v", err)
 	}
 }
 

@@ -127,6 +127,22 @@ func TestShutdownDelay_Ends_OpenConnectionsAreServedAndNewOnesRefused(t *testing
 	})
 }
 
+// Otherwise a proxy would use the connection until the drain closes it, which may break a request.
+func TestShutdownDelay_CallAfterTheListenerHasClosed_EndsItsConnection(t *testing.T) {
+	simulate(t, func(t *testing.T, s *site) {
+		d := startDelayed(t, s, Blobs{})
+		d.callOnKept()
+		wait := d.beginStop()
+		<-time.After(testDelay + time.Second)
+		if !d.callOnKept() {
+			t.Error("the connection stays open after the delay")
+		}
+		if took := wait(); took >= 2*testDelay {
+			t.Errorf("the stop takes %v, although the last connection has ended earlier", took)
+		}
+	})
+}
+
 func TestShutdownDelay_ConnectionStaysIdle_DrainBeginsAfterASecondDelay(t *testing.T) {
 	simulate(t, func(t *testing.T, s *site) {
 		d := startDelayed(t, s, Blobs{})

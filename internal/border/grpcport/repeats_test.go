@@ -55,6 +55,16 @@ func TestHeaders_RequestHasNoID_AreSentAtOnce(t *testing.T) {
 	}
 }
 
+// During the shutdown delay, a balancer still runs new tasks, and may be killed meanwhile.
+func TestHeaders_BalancerIsUnready_AreSentAtOnce(t *testing.T) {
+	h := serve(t, dispatch.Options{}, api.Options{})
+	h.s.TurnUnready()
+	// The request is invalid, so its error has headers only if they were sent in advance.
+	if !hasHeaders(t, h, pb.TaskService_Submit_FullMethodName, &pb.SubmitRequest{}) {
+		t.Error("Submit has ended without headers")
+	}
+}
+
 // A client's retry policy applies only to a status without headers.
 func TestHeaders_BalancerDrains_AreLeftOut(t *testing.T) {
 	h := serve(t, dispatch.Options{}, api.Options{})

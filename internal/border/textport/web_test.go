@@ -52,3 +52,19 @@ func TestHTTP_InTheDataOfATask_IsServed(t *testing.T) {
 		c.want("RESULT|t1|GET / HTTP/1.1\n")
 	}
 }
+
+// The read that looks for a Host header reuses the buffer that holds the first line.
+func TestHTTP_NextTaskArrivesDuringTheCheck_BothAreIntact(t *testing.T) {
+	t.Parallel()
+	o, err := Options{ClientAddress: "127.0.0.1:0"}.validate()
+	if err != nil {
+		t.Fatal(err)
+	}
+	const first, second = "TASK|t1|GET / HTTP/1.1", "TASK|t2|1,2"
+	r := newReader(&scripted{script: []string{first + "\n", second + "\n"}}, &o)
+	for _, want := range []string{first, second} {
+		if got, err := r.next(); string(got) != want || err != nil {
+			t.Errorf("got %q, %v; want %q", got, err, want)
+		}
+	}
+}

@@ -59,9 +59,9 @@ func HeadersWithoutToken(who *admission.Caller, headers map[string][]string) map
 // QueryWithoutToken does the same for the parameters of an escaped query. The others stay as they were sent.
 func QueryWithoutToken(who *admission.Caller, query string) string {
 	parameters := slices.DeleteFunc(strings.Split(query, "&"), func(parameter string) bool {
-		_, value, _ := strings.Cut(parameter, "=")
-		unescaped, _ := url.QueryUnescape(value)
-		return who.IsTokenIn(value) || who.IsTokenIn(unescaped)
+		unescaped, _ := url.QueryUnescape(parameter)
+		name, value, _ := strings.Cut(unescaped, "=")
+		return slices.ContainsFunc([]string{parameter, unescaped, name, value}, who.IsTokenIn)
 	})
 	return strings.Join(parameters, "&")
 }

@@ -75,8 +75,10 @@
 {{- end }}
 {{- range $flag, $value := $b.flags }}{{ if not (kindIs "invalid" $value) }}{{ $_ := set $given $flag $value }}{{ end }}{{ end }}
 {{- $certificates := and (get $given "tls-client-ca") (ne (get $given "tls-client-auth" | toString) "optional") }}
-{{- $closed := and .Values.tlsSecret (or $given.auth $certificates) }}
-{{- if not (or $closed (eq (toString $given.insecure) "true")) }}
+{{- $yes := list "true" "yes" "on" "1" }}
+{{- $encrypted := and .Values.tlsSecret (has (dig "http-tls" true $given | toString | lower) $yes) }}
+{{- $closed := and $encrypted (or $given.auth $certificates) }}
+{{- if not (or $closed (has (toString $given.insecure | lower) $yes)) }}
 {{- fail "without TLS and a login, every pod could read and do everything: name Secrets in tlsSecret and balancer.authSecret, or allow it with --set balancer.flags.insecure=true; see docs/operate/kubernetes.md" }}
 {{- end }}
 {{- end }}

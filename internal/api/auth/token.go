@@ -32,8 +32,8 @@ func NewToken() (token, hashLine string) {
 	return token, hashPrefix + hex.EncodeToString(h[:])
 }
 
-// tokenPattern matches what NewToken returns.
-var tokenPattern = regexp.MustCompile(tokenPrefix + `[\w-]{43}`)
+// tokenPattern matches what NewToken returns, and no longer word. The last character has only four of the bits.
+var tokenPattern = regexp.MustCompile(tokenPrefix + `[\w-]{42}[AEIMQUYcgkosw048]([^\w-]|$)`)
 
 // ContainsToken reports whether text has a token from NewToken, valid or not.
 func ContainsToken(text string) bool { return tokenPattern.MatchString(text) }

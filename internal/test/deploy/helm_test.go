@@ -216,6 +216,8 @@ func TestHelm_WithoutTLSOrLogin_NeedsTheUsersWaiver(t *testing.T) {
 		tls + "balancer: {authSecret: a}":                                         true,
 		tls + "balancer: {flags: {tls-client-ca: /c}}":                            true,
 		tls + "balancer: {env: [{name: REPARTO_AUTH, value: /a}]}":                true,
+		tls + "balancer: {authSecret: a, flags: {http-tls: false}}":               false,
+		`balancer: {env: [{name: REPARTO_INSECURE, value: "1"}]}`:                 true,
 		"balancer: {flags: {insecure: true}}":                                     true,
 		`balancer: {env: [{name: REPARTO_INSECURE, value: "true"}]}`:              true,
 	} {

@@ -29,6 +29,8 @@ func TestSecrets_TokenInAnotherHeaderOrTheQuery_NeverReachesTheServer(t *testing
 		b.do("GET", "/http/llm/?a=%7e+&&key="+c.parameter+"&b=workshop", "", "Authorization: Bearer "+c.token,
 			"X-Api-Key: "+c.value, "X-Other: workshop").want(t, 200, "[] [workshop]<a=%7e+&&b=workshop>")
 	}
+	const report = "report=rpt_monthly_revenue_by_region_and_product_line_2026_q4_final"
+	b.do("GET", "/http/llm/?shop&"+made+"=1&"+report, "", "Authorization: Bearer shop").want(t, 200, "<"+report+">")
 }
 
 func TestSecrets_KeyOfTheServerWithoutAuth_Passes(t *testing.T) {

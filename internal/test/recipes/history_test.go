@@ -64,7 +64,7 @@ func TestFailedRetention_OfTheBalancer_KeepsOnlyFailuresLonger(t *testing.T) {
 	s.serve(s.recipe("operate/history.md", "--failed-retention"))
 	s.fill()
 	const days = `[.forget_time, .finish_time | .[:19] + "Z" | fromdate] | (.[0] - .[1]) / 86400 | round`
-	s.want("reparto get --output json order-7 refused | jq '"+days+"'", "1 7")
+	s.want("reparto get --output json order-7 refused | jq '"+days+"'", "1 30")
 }
 
 func TestRetry_InnocentTaskOfLostWorkers_RunsAgain(t *testing.T) {

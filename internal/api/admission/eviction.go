@@ -1,6 +1,7 @@
 package admission
 
 import (
+	"container/list"
 	"log/slog"
 	"net"
 	"sync"
@@ -29,7 +30,7 @@ func EvictConnections(l net.Listener, a *account.Account, log *slog.Logger) net.
 	if a == nil || a.Limit() == 0 {
 		return l
 	}
-	return &evicting{Listener: l, account: a, log: log, open: map[*Connection]struct{}{}}
+	return &evicting{Listener: l, account: a, log: log}
 }
 
 type evicting struct {
@@ -38,7 +39,7 @@ type evicting struct {
 	log     *slog.Logger
 
 	mu   sync.Mutex // taken before that of a Connection
-	open map[*Connection]struct{}
+	open list.List  // of *Connection, in the order of their arrival
 }
 
 // Accept returns the next connection.
@@ -56,15 +57,15 @@ func (l *evicting) Accept() (net.Conn, error) {
 	}
 	c := &Connection{since: time.Now()}
 	c.Conn, c.local = conn, &localAddr{conn.LocalAddr(), c}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	place := l.open.PushBack(c)
 	c.done = func() {
 		held.Release()
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		delete(l.open, c)
+		l.open.Remove(place)
 	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.open[c] = struct{}{}
 	return c, nil
 }
 
@@ -96,7 +97,8 @@ func (l *evicting) chooseVictim() (victim candidate, evictable int) {
 	var counts [calling]int
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for c := range l.open {
+	for e := l.open.Front(); e != nil; e = e.Next() {
+		c := e.Value.(*Connection)
 		p, since := c.state()
 		if p == calling {
 			continue

@@ -21,3 +21,10 @@ s/(run|options)\.KeepFailures = /\1.RepeatFailures = !/
 
 # The upgrade step for a poller in Python's test_replay.py, which would snooze for ever.
 s/(ctx\.step\("poll", effects\.of\("poll", 1\))\)/\1, decision=False)/
+
+# The upgrade step for TypeScript's agent tests, which kill workers and would wait for the claim window each time.
+s/"--claim-window=2m", (`--reconnect-window=\$\{window\}`)/`--claim-window=${window}`, \1/
+/^test\("all scenarios, with kill -9/,/^}/ s/"--reconnect-window=1ms"/&, "--claim-window=1ms"/
+
+# The upgrade step for a step in changing-code.test.ts, whose handler passes its error on after another step.
+/^function failsOnce\(error: Error\): Part/,/^}/ s/^    \}\);$/    }, { decision: false });/

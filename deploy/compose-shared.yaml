@@ -170,6 +170,7 @@ configs:
           acl streams path_end /SubmitStream /StreamCall /EnqueueStream /WatchTasks /ReadOutput
           # The console counts failed sign-ins for each visitor.
           http-request set-header X-Forwarded-For %[src] if { path /console/signin }
+          http-request set-header X-Forwarded-Proto https if { ssl_fc }
           http-request return status 505 content-type text/plain string "use HTTP/1.1 for /http/" if !grpc { path_beg /http/ } { fc_http_major 2 }
           use_backend relay if !grpc
           use_backend relay_methods unless { path_beg /reparto. /grpc. }

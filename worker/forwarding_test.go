@@ -2,7 +2,9 @@ package worker
 
 import (
 	"context"
-	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -58,28 +60,36 @@ func TestForwards_DrainTimeoutPasses_OnlyTheWaitingCallIsNotBegun(t *testing.T) 
 	})
 }
 
-func TestForwards_HandlerHasNotBegun_WorkerLeavesWithoutATimeLimit(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		b, g := newBalancer(t), newGate()
-		refuse := func(context.Context, Task) ([]byte, error) {
-			return nil, Fail("NOT_BEGUN", errors.New("no connection"))
+func TestForwards_ServerIsNotReady_FrameWithTheReturnedCallPauses(t *testing.T) {
+	server := new(forward.Readiness)
+	for range 2 { // each session begins unpaused
+		server.SetPaused(true)
+		stream := new(recordingStream)
+		p := newPool(forward.WithReadiness(t.Context(), server), nil, &Options{Forwards: true, Slots: 1}, nil)
+		s := &session{ctx: t.Context(), pool: p, stream: stream, log: slog.New(slog.DiscardHandler), limits: limitsOf(nil)}
+		if err := p.add([]*pb.AssignTask{assignment("g", 1)}); err != nil {
+			t.Fatal(err)
 		}
-		w := start(t, b, Handlers{"g": g.handle, "refuse": refuse}, Options{Slots: 2, Forwards: true, DrainTimeout: time.Second})
-		k := b.acceptForwarding(t)
-		k.assignStreaming("g", 1)
-		<-g.entered
-		k.assignStreaming("refuse", 2)
-		k.awaitDrain()
-		k.sendDrain(0)
-		wantFailure(t, k.answer(), "NOT_BEGUN")
-		time.Sleep(10 * time.Second)
-		close(g.open)
-		wantResult(t, k.answer(), 1, "done")
-		_ = k.awaitEnd()
-		if err := w.result(); !errors.Is(err, forward.ErrNotReady) {
-			t.Errorf("Run has returned %v", err)
+		for _, paused := range []bool{true, true, false, false} {
+			server.SetPaused(paused)
+			if _, err := s.sendFrame(new(frame)); err != nil {
+				t.Fatal(err)
+			}
 		}
-	})
+		if want := []string{"paused true, 1 results", "paused false, 0 results"}; !slices.Equal(stream.frames, want) {
+			t.Errorf("the frames are %q; want %q", stream.frames, want)
+		}
+	}
+}
+
+type recordingStream struct {
+	pb.WorkerService_WorkClient
+	frames []string
+}
+
+func (s *recordingStream) Send(f *pb.WorkRequest) error {
+	s.frames = append(s.frames, fmt.Sprintf("paused %v, %d results", f.GetPause().GetPaused(), len(f.GetTaskResults())))
+	return nil
 }
 
 // acceptForwarding accepts a worker as a balancer that can forward does.

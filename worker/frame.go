@@ -47,12 +47,13 @@ func (f *frame) reset() {
 	clear(f.jobs)
 	f.pb.TaskResults, f.pb.Progress = results[:0], progress[:0]
 	f.pb.Heartbeat, f.pb.Drain, f.pb.Output, f.pb.Saves, f.pb.RunningSteps = nil, nil, nil, nil, nil
+	f.pb.Pause = nil
 	f.jobs = f.jobs[:0]
 }
 
 func (f *frame) empty() bool {
 	return len(f.pb.TaskResults) == 0 && len(f.pb.Progress) == 0 && len(f.pb.Output) == 0 && len(f.pb.Saves) == 0 &&
-		len(f.pb.RunningSteps) == 0 && f.pb.Heartbeat == nil && f.pb.Drain == nil
+		len(f.pb.RunningSteps) == 0 && f.pb.Heartbeat == nil && f.pb.Drain == nil && f.pb.Pause == nil
 }
 
 // take moves saves and finished answers into the frame, as many as fit, each after its job's output, then

@@ -21,6 +21,8 @@ type Worker struct {
 	Build     string            `json:"build"`
 	// Draining is true if the worker gets no more tasks.
 	Draining bool `json:"draining"`
+	// Paused is true if the worker takes no tasks for now, as while its HTTP server is not ready.
+	Paused bool `json:"paused"`
 	// Connected is how long the worker has been connected.
 	Connected time.Duration `json:"connected_for"`
 	// LastHeard is the time since the worker's last message.
@@ -169,6 +171,7 @@ func workerOf(w *pb.Worker) Worker {
 	to := Worker{
 		ID: w.GetWorkerId(), SessionID: w.GetSessionId(), Address: w.GetAddress(), Functions: w.GetFunctions(),
 		Slots: int(w.GetSlots()), FreeSlots: int(w.GetFreeSlots()), Labels: w.GetLabels(), Build: w.GetBuild(), Draining: w.GetDraining(),
+		Paused: w.GetPaused(),
 		StuckSlots: int(w.GetStuckSlots()), IdleForStore: w.GetIdleForStore().AsDuration(), Node: w.GetNode(),
 		Connected: w.GetConnectedFor().AsDuration(), LastHeard: w.GetLastHeardAgo().AsDuration(), Done: w.GetTasksDone(),
 		MaxPayload: w.GetMaxPayloadBytes(),

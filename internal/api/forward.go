@@ -20,12 +20,22 @@ func (s *Tasks) ForwardTimeout() time.Duration {
 	return min(max(forwardTimeout, s.limits.DefaultTimeout), s.limits.MaxTimeout)
 }
 
-// IsForwarded reports whether workers forward a function to HTTP servers, or did within Options.RememberMethods,
-// and no worker offers it as an ordinary function.
+// IsForwarded reports whether requests for a function may wait for an HTTP server: workers forward it, or did within
+// Options.RememberMethods, or an operator expects some. No worker may offer it as an ordinary function.
 func (s *Tasks) IsForwarded(function string) bool {
 	route, found := s.backend.FindMethod(forward.Route(function))
 	isKnown := found && (route.Offered || time.Since(route.Withdrawn) < s.opt.RememberMethods)
-	return isKnown && !s.isOrdinary(function)
+	return (isKnown || s.expectsServer(function)) && !s.isOrdinary(function)
+}
+
+// expectsServer reports whether a function has limits, and has never been an ordinary one. Its requests wait for the
+// first worker, so that an autoscaler sees their demand.
+func (s *Tasks) expectsServer(function string) bool {
+	if _, wasOrdinary := s.backend.FindMethod(function); wasOrdinary || !forward.IsFunction(function) {
+		return false
+	}
+	limits, _ := s.admin.backend.FunctionLimits(function)
+	return !limits.IsZero()
 }
 
 // isOrdinary reports whether a worker that does not forward offers a function below forward.Prefix.

@@ -875,7 +875,9 @@ type Worker struct {
 	Node string `protobuf:"bytes,20,opt,name=node,proto3" json:"node,omitempty"`
 	// How it does with up to 20 of its functions: the worst first, then the busiest. A function
 	// without recent tasks or trouble is left out. If the request names a function, only that one.
-	Recent        []*WorkerFigures `protobuf:"bytes,21,rep,name=recent,proto3" json:"recent,omitempty"`
+	Recent []*WorkerFigures `protobuf:"bytes,21,rep,name=recent,proto3" json:"recent,omitempty"`
+	// The worker takes no tasks for now, as while its HTTP server is not ready.
+	Paused        bool `protobuf:"varint,22,opt,name=paused,proto3" json:"paused,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1055,6 +1057,13 @@ func (x *Worker) GetRecent() []*WorkerFigures {
 		return x.Recent
 	}
 	return nil
+}
+
+func (x *Worker) GetPaused() bool {
+	if x != nil {
+		return x.Paused
+	}
+	return false
 }
 
 // WorkerFigures compares a worker with the others of one function at one balancer. The recent tasks
@@ -5190,7 +5199,7 @@ const file_reparto_v1_admin_proto_rawDesc = "" +
 	"\x06losses\x18\x03 \x01(\x05R\x06losses\x12=\n" +
 	"\rlast_lost_ago\x18\x04 \x01(\v2\x19.google.protobuf.DurationR\vlastLostAgo\x12\x16\n" +
 	"\x06reason\x18\x05 \x01(\tR\x06reason\x12\x12\n" +
-	"\x04node\x18\x14 \x01(\tR\x04node\"\xe9\x06\n" +
+	"\x04node\x18\x14 \x01(\tR\x04node\"\x81\a\n" +
 	"\x06Worker\x12\x1b\n" +
 	"\tworker_id\x18\x01 \x01(\tR\bworkerId\x12\x1d\n" +
 	"\n" +
@@ -5218,7 +5227,8 @@ const file_reparto_v1_admin_proto_rawDesc = "" +
 	"\n" +
 	"held_slots\x18\x13 \x01(\x05R\theldSlots\x12\x12\n" +
 	"\x04node\x18\x14 \x01(\tR\x04node\x121\n" +
-	"\x06recent\x18\x15 \x03(\v2\x19.reparto.v1.WorkerFiguresR\x06recent\x1a9\n" +
+	"\x06recent\x18\x15 \x03(\v2\x19.reparto.v1.WorkerFiguresR\x06recent\x12\x16\n" +
+	"\x06paused\x18\x16 \x01(\bR\x06paused\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xaf\x02\n" +

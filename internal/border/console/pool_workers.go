@@ -25,7 +25,7 @@ type figuresRow struct {
 	Key, Name, Path, At string
 	// Concern says why the row stands out, and Class is its style; both are empty if it does not.
 	Concern, Class      string
-	Draining            bool
+	Draining, Paused    bool
 	Busy, BusyBar       string
 	StuckBar            string
 	Share, ShareBar     string
@@ -45,6 +45,7 @@ func (lc locale) poolTable(pool *pb.GetPoolResponse) figuresTable {
 			row := lc.figuresRow(figures, scale)
 			row.Key = w.GetWorkerId() + "/" + url.QueryEscape(w.GetNode())
 			row.Name, row.Path, row.Draining = w.GetWorkerId(), workerPath(w), w.GetDraining()
+			row.Paused = w.GetPaused()
 			row.At = lc.atOneOf(pool.GetCoverage(), w.GetNode())
 			busy, slots := int64(w.GetSlots()-w.GetFreeSlots()-w.GetHeldSlots()), int64(w.GetSlots())
 			row.Busy = lc.number(max(busy, 0)) + " / " + lc.number(slots)

@@ -20,7 +20,7 @@ type workerData struct {
 	ID string
 	// Key is unique within a page. At names the balancer, if the page shows several.
 	Key, At, Node                string
-	Draining, Failing            bool
+	Draining, Paused, Failing    bool
 	Failed                       string
 	Free, Done, Heard, Connected string
 	Stuck                        string // slots held by handlers that have outlived their attempts
@@ -101,8 +101,8 @@ func (lc locale) describe(w *pb.Worker) workerData {
 		concern, _ = lc.concern(worst[0])
 	}
 	return workerData{
-		Concern: concern,
-		Key:     key, At: at, Node: w.Node, Failing: len(w.FailingFunctions) > 0, Failed: lc.number(w.TasksFailed),
+		Concern: concern, Paused: w.Paused,
+		Key: key, At: at, Node: w.Node, Failing: len(w.FailingFunctions) > 0, Failed: lc.number(w.TasksFailed),
 		ID: w.WorkerId, Draining: w.Draining, Free: lc.number(int64(w.FreeSlots)) + " / " + lc.number(int64(w.Slots)), Done: lc.number(w.TasksDone),
 		Heard: lc.span(w.LastHeardAgo), Connected: lc.span(w.ConnectedFor), About: lc.about(w), Functions: w.Functions,
 		Path: workerPath(w), Offers: short(strings.Join(w.Functions, ", "), 100), Stuck: lc.number(int64(w.StuckSlots)),

@@ -81,6 +81,7 @@ type Border struct {
 	errors  *connect.ErrorWriter
 	origins http.CrossOriginProtection
 	bodies  bodies
+	dropped *forward.Dropped // the headers of requests that no server gets
 	// maxPayload is the largest payload of a task, and maxMessage the largest message of an
 	// RPC, in bytes.
 	maxPayload, maxMessage int
@@ -108,6 +109,7 @@ func New(s *api.Services, o Options) *Border {
 	b := &Border{Front: NewFront(s, o.Log), o: o, routes: http.NewServeMux()}
 	b.maxPayload, b.maxMessage = s.MaxSizes()
 	b.bodies.most = int64(o.MaxBodies)
+	b.dropped = forward.NewDropped(o.Log, "a header of callers is not passed on to HTTP servers")
 	b.addRPCs()
 	b.addRoutes()
 	b.own = b.newGate(b.withMethods(), http.MethodGet, http.MethodPost)

@@ -15,6 +15,7 @@ import (
 	"reparto/internal/cli"
 	"reparto/internal/cli/display"
 	"reparto/internal/core/task"
+	"reparto/internal/wire/forward"
 )
 
 const limitsLong = `limits changes the limits of a function that the flags name, and prints all its
@@ -120,6 +121,7 @@ func (f *limitsFlags) run(ctx context.Context, function string) error {
 		}
 		f.noteUnshared(ctx)
 	}
+	f.noteForwarded(ctx, function)
 	if f.asJSON() {
 		return f.json(struct {
 			Limits admin.FunctionLimits `json:"limits"`
@@ -134,6 +136,21 @@ func (f *limitsFlags) run(ctx context.Context, function string) error {
 		f.notef("These limits come from the balancer's file of --functions.")
 	}
 	return nil
+}
+
+// noteForwarded mentions /http/NAME if that is known, since --forward takes NAME alone.
+func (f *limitsFlags) noteForwarded(ctx context.Context, name string) {
+	if !forward.IsName(name) {
+		return
+	}
+	for known, err := range f.admin.ClusterView().Functions(ctx) {
+		if err != nil || known.Name > forward.Prefix+name { // they come in the order of their names
+			return
+		}
+		if known.Name == forward.Prefix+name {
+			f.notef("The HTTP server %s is the function %s: give that name for its limits.", name, known.Name)
+		}
+	}
 }
 
 // print prints the limits in force, and changes l to them.

@@ -112,6 +112,9 @@ func WorkerState(w admin.Worker) string {
 	if w.Draining {
 		return "draining"
 	}
+	if w.Paused {
+		return "paused"
+	}
 	if len(w.Failing) > 0 {
 		return "failing"
 	}

@@ -17,24 +17,49 @@ import (
 
 func TestParse_WrongSpec_SaysWhatToGive(t *testing.T) {
 	for spec, want := range map[string]string{
-		"":                              "give NAME=URL",
-		"http://127.0.0.1:8000/?a=b":    "give NAME=URL",
-		"=http://127.0.0.1":             "invalid name",
-		"a/b=http://127.0.0.1":          "invalid name",
-		"..=http://127.0.0.1":           "invalid name",
-		"a=127.0.0.1:8000":              "give NAME=http://",
-		"a=localhost:8000":              "give NAME=http://",
-		"a=ftp://127.0.0.1":             "give NAME=http://",
-		"a=http://:8000":                "give NAME=http://",
-		"a=http://127.0.0.1:80000":      "invalid port",
-		"a=http://u:secret@127.0.0.1":   "--forward-token-file",
-		"a=http://127.0.0.1/?k=secret":  "has a query",
-		"a=http://127.0.0.1/v1#":        "has a query or a fragment",
-		"a=http://127.0.0.1/v1/../api/": `must not have "/.."`,
+		"":                                  "give NAME=URL",
+		"http://127.0.0.1:8000/?a=b":        "give NAME=URL",
+		"=http://127.0.0.1":                 "invalid name",
+		"a/b=http://127.0.0.1":              "invalid name",
+		"..=http://127.0.0.1":               "invalid name",
+		"a=127.0.0.1:8000":                  "http:// is missing",
+		"a=localhost:8000/v1":               "http:// is missing",
+		"a=httpbin:8000":                    "http:// is missing",
+		"a=http:/localhost":                 "give NAME=http://",
+		"a= ":                               "the URL is missing",
+		"a=/run/app.sock":                   "unix: is missing",
+		"a=unix:":                           "the socket is missing",
+		"a=http://one:1/v1,http://two:2/v1": "two URLs",
+		"a=http://one/v1 http://two/v1":     "two URLs",
+		"a=unix:/one,unix:/two":             "two URLs",
+		"a=http://one,two":                  "two hosts",
+		"a=http://one/v1 two":               "has a space",
+		"a=ftp://127.0.0.1":                 "give NAME=http://",
+		"a=http://:8000":                    "give NAME=http://",
+		"a=http://127.0.0.1:80000":          "invalid port",
+		"a=http://u:secret@127.0.0.1":       "--forward-token-file",
+		"a=http://127.0.0.1/?k=secret":      "has a query",
+		"a=http://127.0.0.1/v1#":            "has a query or a fragment",
+		"a=http://127.0.0.1/v1/../api/":     `must not have "/.."`,
 	} {
 		_, err := Parse(spec)
 		if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "secret") {
 			t.Errorf("%q: %v; want %q, and no secret", spec, err, want)
+		}
+	}
+}
+
+func TestParse_AsTyped_GivesTheCleanURL(t *testing.T) {
+	for spec, want := range map[string]string{
+		" a = http://localhost:8000/v1 \r": "http://localhost:8000/v1",
+		"a=HTTP://localhost":               "http://localhost",
+		"a=unix:/run/app.sock":             "unix:/run/app.sock",
+		"a=unix:///run/app.sock":           "unix:/run/app.sock",
+		"a=unix:app.sock:/v1":              "unix:app.sock:/v1",
+		"a=http://unix:/run/app.sock:":     "unix:/run/app.sock",
+	} {
+		if s, err := Parse(spec); err != nil || s.URL() != want || s.Function != "/http/a" || s.IsExposed() {
+			t.Errorf("%q: %+v, %v; want %s", spec, s, err, want)
 		}
 	}
 }
@@ -46,10 +71,12 @@ func sent(t *testing.T, address string, metadata map[string]string) []byte {
 	if err != nil {
 		t.Fatal(err)
 	}
-	req, err := handler{server: server}.requestOf(t.Context(), worker.Task{Function: "/http/llm", Metadata: metadata, Payload: []byte("body"), Owner: "shop"})
+	task := worker.Task{Function: "/http/llm", Metadata: metadata, Payload: []byte("body"), Owner: "shop"}
+	r, err := decode(task)
 	if err != nil {
 		return nil
 	}
+	req := handler{server: server}.requestOf(t.Context(), task, r)
 	if req.URL.Scheme != "http" || req.URL.Host != "server.test:8000" {
 		t.Fatalf("the request goes to %s://%s", req.URL.Scheme, req.URL.Host)
 	}
@@ -84,6 +111,7 @@ func FuzzRequest(f *testing.F) {
 		headers, _ := json.Marshal(http.Header{name: {value}})
 		wire := sent(t, "http://server.test:8000/v1", map[string]string{
 			"http:method": method, "http:path": target, "http:query": query, "http:headers": string(headers),
+			"http:origin": "http://" + value,
 		})
 		if wire == nil {
 			return

@@ -38,7 +38,7 @@ func firstKey(t *task.Task) string {
 // Otherwise the next task of a key at its limit would never return to a worker with one slot.
 func (s *State) offerFreedSlot(now time.Time, ses *Session) {
 	hasPolicy := func(f *function) bool { return f.ring.HasPolicy() }
-	wasFull := !ses.available && !ses.draining && ses.free() > 0
+	wasFull := !ses.available && ses.takesTasks() && ses.free() > 0
 	if !wasFull || ses.remote() || !slices.ContainsFunc(s.pending.reopened, hasPolicy) {
 		return
 	}

@@ -38,7 +38,7 @@ const (
 // function are adjacent, and so are those of one of its owners and of one of their keys.
 func (bd *Bidding) Bids(now time.Time, ses *Session) (bids []Bid) {
 	bd.watching = true
-	if ses.index < 0 || ses.draining {
+	if ses.index < 0 || !ses.takesTasks() {
 		return nil
 	}
 	for _, o := range ses.offers {

@@ -46,7 +46,7 @@ type offerGroup struct {
 	forwards   bool
 	sessions   int
 	available  int // sessions with a free slot
-	// Set by Offers: the sessions that are not draining, and their free slots.
+	// Set by Offers: the sessions that take tasks, and their free slots.
 	active, free int
 	offeredAs    string // likewise: its Offer.Key
 }
@@ -123,7 +123,7 @@ func (s *State) Offers() []Offer {
 		g.active, g.free = 0, 0
 	}
 	for _, ses := range s.sessions.all {
-		if ses != nil && ses.group != nil && !ses.draining {
+		if ses != nil && ses.group != nil && ses.takesTasks() {
 			ses.group.active++
 			ses.group.free += ses.free() - ses.heldSlots()
 		}
@@ -142,7 +142,7 @@ func (s *State) Offers() []Offer {
 	// Held slots are offered for the other functions of their workers. Such an offer stays between two holds, or the
 	// other balancers would register a session for each hold.
 	for _, ses := range s.sessions.all {
-		if ses == nil || ses.group == nil || ses.draining {
+		if ses == nil || ses.group == nil || !ses.takesTasks() {
 			continue
 		}
 		if held := s.Failing.heldFunctions(ses); len(held) > 0 {

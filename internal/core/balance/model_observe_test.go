@@ -59,7 +59,7 @@ func (b *model) checkAssign(e *Effect) {
 	switch {
 	case j == nil || j.state != task.Queued:
 		b.fail("%s was assigned, which is not waiting", e.TaskID)
-	case p == nil || p.draining:
+	case p == nil || p.draining || p.paused:
 		b.fail("%s was assigned to %s, which has left or leaves", e.TaskID, e.Session.WorkerID)
 	case !p.freeFor(j.t.Function):
 		b.fail("%s was assigned to %s, whose %d slots are taken", e.TaskID, p.worker, p.slots)

@@ -26,6 +26,7 @@ type modelSession struct {
 	slots      int
 	held       []*occupiedSlot
 	draining   bool
+	paused     bool
 	maxPayload int
 	text       bool
 	modelHealth
@@ -41,7 +42,7 @@ func (b *model) session(ses *Session) *modelSession {
 }
 
 func (p *modelSession) freeFor(function string) bool {
-	return !p.draining && len(p.held)+p.holds[function] < p.slots
+	return !p.draining && !p.paused && len(p.held)+p.holds[function] < p.slots
 }
 
 // hasSuspect reports whether the worker has a suspect, so that it may not get another.
@@ -50,7 +51,7 @@ func (p *modelSession) hasSuspect() bool {
 }
 
 func (b *model) offered(function string) bool {
-	return slices.ContainsFunc(b.sessions, func(p *modelSession) bool { return !p.draining && slices.Contains(p.offers, function) })
+	return slices.ContainsFunc(b.sessions, func(p *modelSession) bool { return !p.draining && !p.paused && slices.Contains(p.offers, function) })
 }
 
 // leave removes a session.

@@ -112,6 +112,8 @@ func (x *schedule) step() {
 		x.drain()
 	case n < 83:
 		x.cancel()
+	case n < 86:
+		x.pause()
 	case n < 98:
 		x.tick()
 	case n < 99 && x.pick(4) == 0:
@@ -320,6 +322,15 @@ func (x *schedule) drain() {
 		x.note("drain %s", p.id)
 		x.model.drain(p.ses)
 		x.s.Drain(p.ses)
+	}
+}
+
+func (x *schedule) pause() {
+	if p := x.pickConnected(anyProgram); p != nil {
+		paused := x.pick(3) == 0
+		x.note("pause %s: %v", p.id, paused)
+		x.model.session(p.ses).paused = paused
+		x.s.Pauses.Set(x.model.now, p.ses, paused)
 	}
 }
 

@@ -191,7 +191,7 @@ func (s *State) Explain(now time.Time, ref Ref) (x Explanation, ok bool) {
 	var accepting []*Session
 	for _, ses := range e.fn.ring.Members {
 		switch {
-		case ses.draining:
+		case !ses.takesTasks():
 		case !ses.capacity().Knows(&e.task):
 			x.NoInputs++
 		case !ring.Accepts(ses.MaxPayload, e.size):

@@ -5,6 +5,7 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"net/url"
 	"strings"
 	"sync"
 	"testing"
@@ -24,6 +25,10 @@ func (s *pageServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	s.paths.Store(r.URL.Path, true)
 	w.Header().Set("Set-Cookie", "planted=1; Path=/")
 	w.Header().Set("Content-Security-Policy", "default-src * 'unsafe-inline'")
+	w.Header().Set("Link", "</preloaded>; rel=preload; as=fetch, </prefetched>; rel=prefetch, </page>; rel=next")
+	w.Header().Set("Refresh", "0;url=/http/llm/refreshed")
+	w.Header().Set("Clear-Site-Data", `"storage"`)
+	w.Header().Set("Mcp-Session-Id", "7")
 	switch r.URL.Path {
 	case "/page":
 		w.Header().Set("Content-Type", "text/html")
@@ -35,7 +40,8 @@ func (s *pageServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		w.Header()["Content-Type"] = r.URL.Query()["type"]
 		_, _ = io.WriteString(w, "window.ran = true")
 	case "/redirect":
-		http.Redirect(w, r, "/http/llm/redirected", http.StatusFound)
+		w.Header().Set("Location", r.URL.Query().Get("to"))
+		w.WriteHeader(http.StatusFound)
 	default:
 		_, _ = io.WriteString(w, r.Method+" has arrived")
 	}
@@ -93,10 +99,25 @@ func TestForward_AnswersOfAServer_HaveNoRightsOfTheConsole(t *testing.T) {
 			t.Errorf("a page has run a script with %q: %s", kinds, got)
 		}
 	}
-	if got := w.await(`return (await fetch("/http/llm/redirect")).status + " " + document.cookie`); got != "302 " {
-		t.Errorf("the status of a redirect, and the cookies: %s", got)
+	got := w.await(`
+		localStorage.kept = "kept";
+		const {headers} = await fetch("/http/llm/headers");
+		return [headers.get("Mcp-Session-Id"), headers.get("Link"), document.cookie, localStorage.kept].join("|")`)
+	if want := "7|</http/llm/page>; rel=next||kept"; got != want {
+		t.Errorf("the headers, the cookies and the storage are %s; want %s", got, want)
 	}
-	s.wantNoRequest(t, "/refreshed", "/image", "/redirected")
+	host := strings.TrimPrefix(w.root, "http://")
+	for _, to := range []string{"/console/", "../../console/", w.root + "/console/", `/\` + host + "/console/", "///" + host + "/console/",
+		"/%2e%2e/%2e%2e/console/", "http:/console/", strings.Replace(w.root, "127.0.0.1", "0x7f.1", 1) + "/console/"} {
+		got := w.await(`return new URL((await fetch("/http/llm/redirect?to=` + url.QueryEscape(to) + `")).url).pathname`)
+		if !strings.HasPrefix(got, "/http/llm/") {
+			t.Errorf("a redirect to %s ends at %s", to, got)
+		}
+	}
+	if got := w.await(`return (await fetch("/http/llm/redirect?to=/redirected")).text()`); got != "GET has arrived" {
+		t.Errorf("a redirect below the URL gives %s", got)
+	}
+	s.wantNoRequest(t, "/refreshed", "/image", "/preloaded", "/prefetched")
 }
 
 func TestForward_PagesOfOtherSites_GetThroughOnlyIfAllowed(t *testing.T) {

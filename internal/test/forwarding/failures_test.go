@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"net/http/httptest"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -161,64 +160,6 @@ func TestCaller_Leaves_FreesTheServerAndTheSlot(t *testing.T) {
 	})
 }
 
-func TestServer_Loading_RequestsWaitForIt(t *testing.T) {
-	b := startBalancer(t, server.Options{})
-	var loading atomic.Bool
-	loading.Store(true)
-	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if loading.Load() {
-			http.Error(w, "loading", http.StatusServiceUnavailable)
-		} else {
-			echo(w, r)
-		}
-	}))
-	t.Cleanup(s.Close)
-	log := b.startWorker(b.conn, s.URL+"/v1", worker.Options{})
-	log.WaitFor(t, "not ready.*503")
-	b.do("POST", "/http/llm/", "").want(t, 503, "NO_WORKER")
-	loading.Store(false)
-	log.WaitFor(t, "registered")
-
-	loading.Store(true)
-	waiting := b.later("POST", "/http/llm/a")
-	testkit.Eventually(t, "the worker has left", func() bool { return len(b.workers()) == 0 })
-	loading.Store(false)
-	testkit.Receive(t, "the answer", waiting).want(t, 200, "POST /v1/a")
-}
-
-func TestServer_GoneForLongerThanRemembered_Is503(t *testing.T) {
-	b := startBalancer(t, server.Options{API: api.Options{RememberMethods: -1}})
-	stop := b.offer(worker.Options{Forwards: true}, never(t))
-	if err := stop(); err != nil {
-		t.Fatal(err)
-	}
-	testkit.Eventually(t, "the worker has left", func() bool { return len(b.workers()) == 0 })
-	b.do("POST", "/http/llm/", "").want(t, 503, "NO_WORKER")
-}
-
-// A server that stops gracefully closes its port, and goes on with its answers.
-func TestServer_TakesNoConnections_ItsOpenAnswerOutlastsTheDrainTimeout(t *testing.T) {
-	b := startBalancer(t, server.Options{})
-	proceed := make(chan struct{})
-	s := startServer(t, testkit.FreePort(t), func(w http.ResponseWriter, r *http.Request) {
-		say(w, "one")
-		await(r, proceed)
-		say(w, "two")
-	})
-	b.startWorker(b.conn, s.URL+"/v1", worker.Options{Slots: 2, DrainTimeout: time.Nanosecond}).WaitFor(t, "registered")
-	open := b.begin("/http/llm/", "one")
-	_ = s.Listener.Close()
-	refused := b.later("POST", "/http/llm/a")
-	testkit.Eventually(t, "the worker drains", func() bool {
-		all := b.workers()
-		return len(all) == 0 || all[0].GetDraining()
-	})
-	b.serve(echo)
-	testkit.Receive(t, "the answer of the other server", refused).want(t, 200, "POST /v1/a")
-	close(proceed)
-	read(open, nil).want(t, 200, "two")
-}
-
 // load sends numbered POSTs from several callers, and counts how often servers see each.
 type load struct {
 	mu      sync.Mutex
@@ -323,7 +264,7 @@ func TestServer_KilledAndRestartedUnderLoad_OnlyItsOpenRequestsFail(t *testing.T
 	for range kills {
 		l.advance(t, 50)
 		kill(s)
-		testkit.Eventually(t, "the worker has left", func() bool { return len(b.workers()) == 0 })
+		b.awaitPause()
 		s = startServer(t, address, l.handle)
 	}
 	l.advance(t, 50)

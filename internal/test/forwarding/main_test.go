@@ -10,6 +10,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -33,6 +34,8 @@ type balancer struct {
 	stop       func() error
 	// workerToken identifies the workers that the test starts.
 	workerToken string
+	// keepsConnections gives them --forward-keep-alive.
+	keepsConnections bool
 }
 
 func startBalancer(t *testing.T, o server.Options) *balancer {
@@ -112,6 +115,7 @@ func (b *balancer) startWorker(conn *grpc.ClientConn, url string, o worker.Optio
 	if err != nil {
 		b.t.Fatal(err)
 	}
+	s.KeepAlive = b.keepsConnections
 	log := new(testkit.Output)
 	o.Log, o.Forwards = log.Logger(slog.LevelInfo), true
 	if o.DrainTimeout == 0 {
@@ -229,6 +233,12 @@ func (b *balancer) workers() []*pb.Worker {
 		b.t.Fatal(err)
 	}
 	return resp.GetWorkers()
+}
+
+// awaitPause waits until one of the workers has paused.
+func (b *balancer) awaitPause() {
+	b.t.Helper()
+	testkit.Eventually(b.t, "a worker has paused", func() bool { return slices.ContainsFunc(b.workers(), (*pb.Worker).GetPaused) })
 }
 
 // say writes a part of a body, and sends it at once.

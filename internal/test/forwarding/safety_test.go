@@ -79,18 +79,24 @@ func TestRequest_Wrong_IsRefusedWithAMessageForOpenAIClients(t *testing.T) {
 	}
 }
 
-func TestAnswer_RedirectWithACookie_IsNeitherFollowedNorPassedOn(t *testing.T) {
-	b := startBalancer(t, server.Options{})
-	b.serve(func(w http.ResponseWriter, r *http.Request) {
+func TestAnswer_WithACookie_PassesWithoutAndIsLoggedOnce(t *testing.T) {
+	b := startBalancer(t, server.Options{HTTP: server.HTTP{Origins: []string{"https://app.test"}}})
+	_, log := b.serve(func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Set-Cookie", "a=b")
 		w.Header().Set("Access-Control-Allow-Origin", "*")
-		http.Redirect(w, r, "/elsewhere", http.StatusFound)
+		w.Header().Set("Mcp-Session-Id", "7")
+		w.Header().Set("Vary", "Accept")
 	})
-	got := b.do("GET", "/http/llm/", "")
-	got.want(t, 302, "")
-	forbidden := got.header.Get("Set-Cookie") + got.header.Get("Location") + got.header.Get("Access-Control-Allow-Origin")
-	if forbidden != "" || got.header.Get("Content-Security-Policy") != "sandbox; default-src 'none'" {
-		t.Errorf("the headers are %v", got.header)
+	for range 2 {
+		got := b.do("GET", "/http/llm/", "").header
+		forbidden := got.Get("Set-Cookie") + got.Get("Access-Control-Allow-Origin")
+		passed := fmt.Sprint(got["Mcp-Session-Id"], got["Vary"], got["Content-Security-Policy"])
+		if forbidden != "" || passed != "[7] [Origin Accept] [sandbox; default-src 'none']" {
+			t.Errorf("the headers are %v", got)
+		}
+	}
+	if n := strings.Count(log.String(), "header=Set-Cookie"); n != 1 {
+		t.Errorf("the log names the header %d times", n)
 	}
 }
 

@@ -1,5 +1,5 @@
-// Package llama serves llama.cpp's server to the OpenAI SDK, through the balancer and workers with --forward.
-// .ci/llama installs both, and runs the test.
+// Package llama serves llama.cpp, FastAPI and an MCP server to their clients, through the balancer and workers with
+// --forward. .ci/llama installs them all, and runs the tests.
 package llama
 
 import (
@@ -171,14 +171,12 @@ func TestOpenAI_OneOfTwoServersIsKilled_OnlyItsAnswerFails(t *testing.T) {
 	lucky.WaitLines(lucky.Count("chunk of")+100, "chunk of "+survivor)
 	lucky.Kill()
 
-	for range 3 { // one of them finds the port closed
+	for range 3 { // one of them may find the port closed
 		if got := s.output(s.url, callerKey, "models"); got != survivor {
 			t.Errorf("after the kill, the models are %q", got)
 		}
 	}
 	s.startProcess(victim)
-	s.byAlias[victim].worker.WaitLines(2, "registered")
-	if got := s.output(s.url, callerKey, "models") + s.output(s.url, callerKey, "models"); !strings.Contains(got, victim) {
-		t.Errorf("after the restart, two requests give %q", got)
-	}
+	s.byAlias[victim].worker.WaitLines(2, "the server is ready")
+	testkit.Eventually(t, "the restarted server answers", func() bool { return s.output(s.url, callerKey, "models") == victim })
 }

@@ -5,19 +5,13 @@
 // worker can emit pieces. So each Encode and each Decode applies all rules.
 package forward
 
-import (
-	"errors"
-	"strings"
-)
+import "strings"
 
 // Prefix begins the name of each forwarded function, which is also its path at the balancer's HTTP port.
 const Prefix = "/http/"
 
 // maxName keeps a function within the 128 characters of the contract.
 const maxName = 128 - len(Prefix)
-
-// ErrNotReady means that a worker has left its balancer because its server takes no requests.
-var ErrNotReady = errors.New("the server takes no requests")
 
 // IsName reports whether name may follow Prefix.
 func IsName(name string) bool {

@@ -2,8 +2,13 @@ package forward
 
 import (
 	"errors"
+	"fmt"
+	"log/slog"
 	"net/http"
+	"net/url"
 	"reflect"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -27,10 +32,10 @@ func TestCheckPath(t *testing.T) {
 }
 
 func TestRequest_EncodedAndDecoded_KeepsEachByte(t *testing.T) {
-	sent := Request{Method: "PATCH", Path: "/a%2fb|c", Query: "x=%zz;y=<1>", Header: http.Header{
+	sent := Request{Method: "PATCH", Path: "/a%2fb|c", Query: "x=%zz;y=<1>", Origin: "https://[::1]:8443", Header: http.Header{
 		"X-Name": {"Jos\xe9", "José", "a\tb", ""},
 	}}
-	metadata, err := sent.Encode()
+	metadata, err := sent.Encode(nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -76,22 +81,50 @@ func TestDecodeRequest_Headers_OnlyHarmlessOnesPass(t *testing.T) {
 	}
 }
 
-func TestDecodeHead_Headers_OnlyListedOnesPass(t *testing.T) {
-	all := http.Header{"Connection": {"X-Hop"}, "content-type": {"text/html"}, "X-Request-Id": {"\u00e9"}, "Retry-After": {"1"}}
-	for name := range strings.FieldsSeq(`Set-Cookie Location Refresh Link Access-Control-Allow-Origin Clear-Site-Data Alt-Svc
-		Strict-Transport-Security WWW-Authenticate Content-Location Content-Security-Policy Cache-Control Service-Worker-Allowed
-		Transfer-Encoding Trailer X-Accel-Redirect X-Accel-Buffering X-Sendfile X-Frame-Options X-Content-Type-Options
-		X-XSS-Protection X_Accel_Redirect X-Hop Reparto-Task-Id`) {
-		all[name] = []string{"1"}
-	}
-	got, err := DecodeHead(marshal(Head{Status: 302, Header: all}))
-	want := Head{Status: 302, Header: http.Header{
-		"Content-Type": {"text/html"}, "X-Request-Id": {"\xe9"}, "Retry-After": {"1"},
+var public = Public{Function: "/http/llm", Origin: "https://balancer.test"}
+
+// dangerous are headers of a response that must not pass.
+var dangerous = strings.Fields(`Set-Cookie Set-Cookie2 Refresh Access-Control-Allow-Origin Clear-Site-Data Alt-Svc
+	Strict-Transport-Security Content-Security-Policy Content-Security-Policy-Report-Only Cache-Control CDN-Cache-Control
+	Surrogate-Control Service-Worker-Allowed Transfer-Encoding Trailer Upgrade Keep-Alive Proxy-Authenticate NEL Report-To
+	Reporting-Endpoints Cross-Origin-Opener-Policy Cross-Origin-Resource-Policy Permissions-Policy Referrer-Policy Accept-CH
+	Timing-Allow-Origin Speculation-Rules Use-As-Dictionary Origin-Agent-Cluster X-Accel-Redirect X-Accel-Buffering X-Sendfile
+	X-Frame-Options X-Content-Type-Options X-XSS-Protection Reparto-Task-Id`)
+
+func TestDecodeHead_Headers_PassUnlessDangerous(t *testing.T) {
+	all := http.Header{"Connection": {"X-Hop"}, "content-type": {"text/html"}, "X-Request-Id": {"\u00e9"}}
+	want := http.Header{
+		"Content-Type": {"text/html"}, "X-Request-Id": {"\xe9"},
 		"Content-Security-Policy": {"sandbox; default-src 'none'"}, "X-Content-Type-Options": {"nosniff"},
 		"Cache-Control": {"no-store"}, "X-Accel-Buffering": {"no"},
-	}}
-	if err != nil || !reflect.DeepEqual(got, want) {
+	}
+	for _, name := range append(strings.Fields("X-Hop X_Accel_Redirect Set.Cookie A:B \u212aey"), dangerous...) {
+		all[name] = []string{"1"}
+	}
+	for name := range strings.FieldsSeq(`WWW-Authenticate Mcp-Session-Id Retry-After RateLimit-Policy Vary Date Server
+		Server-Timing Openai-Processing-Ms Upload-Offset Refresh-Token X-Content-Duration request_id`) {
+		all[name] = []string{"1", "2"}
+		want[http.CanonicalHeaderKey(name)] = all[name]
+	}
+	got, err := DecodeHead(marshal(Head{Status: 401, Header: all}), public)
+	if err != nil || !reflect.DeepEqual(got, Head{Status: 401, Header: want}) {
 		t.Errorf("got %v, %v; want %v", got, err, want)
+	}
+}
+
+func TestEncode_DroppedHeaders_AreLoggedOnceAndWithinABound(t *testing.T) {
+	var log strings.Builder
+	dropped := NewDropped(slog.New(slog.NewTextHandler(&log, nil)), "dropped")
+	for i := range 2 * maxDropped {
+		header := http.Header{"Set-Cookie": {"secret"}, "Connection": {"close"}, "Etag": {"1"}, fmt.Sprint("Sec-", i): {"1"}}
+		if _, err := (Head{Status: 200, Header: header}).Encode(public, dropped); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for text, want := range map[string]int{"\n": maxDropped, "header=Set-Cookie": 1, "secret": 0, "Connection": 0, "Etag": 0} {
+		if got := strings.Count(log.String(), text); got != want {
+			t.Errorf("the log has %q %d times; want %d", text, got, want)
+		}
 	}
 }
 
@@ -102,7 +135,7 @@ func TestDecodeHead_ContentType_IsNeverAScript(t *testing.T) {
 		"text/plain;a=b, text/javascript": inert, "text/plain\ntext/livescript": inert,
 		"application/subscription+json": "application/subscription+json", "text/plain; of=javascript": "text/plain; of=javascript",
 	} {
-		got, err := DecodeHead(marshal(Head{Status: 200, Header: http.Header{"Content-Type": strings.Split(sent, "\n")}}))
+		got, err := DecodeHead(marshal(Head{Status: 200, Header: http.Header{"Content-Type": strings.Split(sent, "\n")}}), public)
 		if kinds := got.Header["Content-Type"]; err != nil || len(kinds) != 1 || kinds[0] != want {
 			t.Errorf("%q becomes %q, %v; want %q", sent, kinds, err, want)
 		}
@@ -114,7 +147,7 @@ func TestDecodeHead_InvalidPiece_IsRefused(t *testing.T) {
 		``, `hello`, `{}`, `{"status":101}`, `{"status":600}`, `{"status":200,"headers":{"X-A":["\n"]}}`,
 		`{"status":200,"headers":{"Content-Length":["-1"]}}`, `{"status":200,"headers":{"Content-Length":["1"],"content-length":["2"]}}`,
 	} {
-		if got, err := DecodeHead([]byte(piece)); err == nil {
+		if got, err := DecodeHead([]byte(piece), public); err == nil {
 			t.Errorf("%s: got %v", piece, got)
 		}
 	}
@@ -139,14 +172,23 @@ func FuzzDecodeHead(f *testing.F) {
 	f.Add("content-type", "text/html", "Content-Type", "text/javascript")
 	f.Add("x-accel-redirect", "/console/", "Content-Security-Policy", "default-src *")
 	f.Add("X-A", "1\r\nSet-Cookie: a=b", "X-A\r\nLocation", "/")
+	for _, address := range append(ownAddresses, forbiddenAddresses...) {
+		f.Add("location", address, "link", "<"+address+">; rel=up, </http/llm/a>; rel=preload")
+	}
 	f.Fuzz(func(t *testing.T, name1, value1, name2, value2 string) {
-		head, err := DecodeHead(marshal(Head{Status: 200, Header: http.Header{name1: {value1}, name2: {value2}}}))
+		head, err := DecodeHead(marshal(Head{Status: 302, Header: http.Header{name1: {value1}, name2: {value2}}}), public)
 		if err != nil {
 			return
 		}
 		var written strings.Builder
 		if err := head.Header.Write(&written); err != nil {
 			t.Fatal(err)
+		}
+		for _, address := range append(head.Header["Location"], head.Header["Content-Location"]...) {
+			wantNoOtherPath(t, address)
+		}
+		for _, found := range regexp.MustCompile(`(?:^|, )<([^>]*)>`).FindAllStringSubmatch(head.Header.Get("Link"), 1) {
+			wantNoOtherPath(t, found[1])
 		}
 		fixed := map[string]int{
 			"content-security-policy: sandbox; default-src 'none'": 0, "x-content-type-options: nosniff": 0,
@@ -173,7 +215,20 @@ func isDangerous(line string) bool {
 	if isType {
 		return hasAnyPrefix(kind, "text/javascript", "application/javascript")
 	}
-	isContent := hasAnyPrefix(line, "content-", "accept-ranges:", "etag:", "last-modified:", "retry-after:", "allow:")
-	commands := hasAnyPrefix(line, "content-security-", "content-location", "x-accel-", "x-content-type-", "x-frame-")
-	return commands || !isContent && !strings.HasPrefix(line, "x-")
+	if links, isLink := strings.CutPrefix(line, "link: "); isLink {
+		return regexp.MustCompile(`^<[^>]*>; *rel="?preload"?$`).MatchString(links)
+	}
+	name, _, _ := strings.Cut(line, ":")
+	return slices.ContainsFunc(dangerous, func(d string) bool { return strings.EqualFold(d, name) })
+}
+
+// wantNoOtherPath follows an address from a forwarded path, with a browser's repairs.
+func wantNoOtherPath(t *testing.T, address string) {
+	t.Helper()
+	repaired := strings.NewReplacer(`\`, "/", "\t", "", "%2e", ".", "%2E", ".").Replace(strings.TrimSpace(address))
+	from, _ := url.Parse(public.Origin + "/http/llm/a")
+	to, err := from.Parse(repaired)
+	if err == nil && strings.EqualFold(to.Host, from.Host) && !strings.HasPrefix(to.Path+"/", "/http/llm/") {
+		t.Errorf("%q leads to %s", address, to)
+	}
 }

@@ -15,9 +15,9 @@ type Head struct {
 	Header http.Header `json:"headers"`
 }
 
-// Encode returns the piece for the head.
-func (h Head) Encode() ([]byte, error) {
-	h, err := h.checked()
+// Encode returns the piece for the head. Map its addresses first. The error may be an *AddressError.
+func (h Head) Encode(p Public, dropped *Dropped) ([]byte, error) {
+	h, err := h.checked(p, dropped)
 	if err != nil {
 		return nil, err
 	}
@@ -27,7 +27,7 @@ func (h Head) Encode() ([]byte, error) {
 
 // DecodeHead returns the head that may be sent to a caller for this piece. Its headers keep a browser from giving the
 // body the rights of the console's origin, and a proxy from storing it or holding it back.
-func DecodeHead(piece []byte) (Head, error) {
+func DecodeHead(piece []byte, p Public) (Head, error) {
 	var h Head
 	if json.Unmarshal(piece, &h) != nil {
 		return Head{}, errors.New("the first piece is not a status and headers in JSON")
@@ -36,7 +36,7 @@ func DecodeHead(piece []byte) (Head, error) {
 	if h.Header, err = fromText(h.Header); err != nil {
 		return Head{}, err
 	}
-	if h, err = h.checked(); err != nil {
+	if h, err = h.checked(p, nil); err != nil {
 		return Head{}, err
 	}
 	kinds := strings.Join(h.Header["Content-Type"], ",")
@@ -51,11 +51,14 @@ func DecodeHead(piece []byte) (Head, error) {
 }
 
 // checked returns the head with the headers that a caller may see.
-func (h Head) checked() (Head, error) {
+func (h Head) checked(p Public, dropped *Dropped) (Head, error) {
 	if h.Status < http.StatusOK || h.Status > 599 {
 		return Head{}, fmt.Errorf("the status is %d, and not from 200 to 599", h.Status)
 	}
-	h.Header = filter(h.Header, passesOut)
+	h.Header = filter(h.Header, passesOut, dropped)
+	if err := h.checkAddresses(p, dropped); err != nil {
+		return Head{}, err
+	}
 	lengths := h.Header["Content-Length"]
 	if len(lengths) == 0 {
 		return h, nil

@@ -1,47 +1,72 @@
 package forward
 
 import (
-	"bytes"
-	"encoding/json"
-	"errors"
+	"log/slog"
 	"net/http"
 	"slices"
 	"strings"
-	"unicode"
+	"sync"
 )
+
+// isOfConnection reports whether a header describes one connection. name is in lower case.
+func isOfConnection(name string) bool {
+	switch name {
+	case "connection", "keep-alive", "te", "trailer", "transfer-encoding", "upgrade", "http2-settings", "expect", "host":
+		return true
+	}
+	return false
+}
 
 // passesIn reports whether a header of a request may reach the server. name is in lower case.
 func passesIn(name string) bool {
 	switch name {
-	case "connection", "keep-alive", "te", "trailer", "transfer-encoding", "upgrade", "http2-settings", "expect",
-		"host", "content-length": // they describe one connection
-		return false
 	case "authorization", "cookie", "cookie2", "origin", "referer": // they are meant for the balancer
 		return false
 	case "forwarded", "via", "proxy", "x-forwarded", "x-real-ip", "x-client-ip", "x-cluster-client-ip", "true-client-ip",
 		"cf-connecting-ip", "x-host", "x-rewrite-url", "x-method-override": // a server may trust them as a proxy's
 		return false
 	}
-	return !hasAnyPrefix(name, "reparto-", "sec-", "proxy-", "x-forwarded-", "x-original-", "x-http-", "x-envoy-",
-		"x-auth-request-", "x-amzn-oidc-", "x-goog-iap-", "cf-access-") // the last four have tokens of a sign-on
+	// Servers of the CGI kind read an underscore or a dot as a hyphen, which would evade each rule.
+	return consistsOf(name, "-") && !hasAnyPrefix(name, "reparto-", "sec-", "proxy-", "x-forwarded-", "x-original-",
+		"x-http-", "x-envoy-",
+		"x-auth-request-", "x-amzn-oidc-", "x-goog-iap-", "cf-access-") // these four have tokens of a sign-on
 }
 
-// passesOut reports whether a header of a response may reach the caller. name is in lower case. The console has the
-// same origin as the response, so this lists what is allowed.
+// passesOut reports whether a header of a response may reach the caller. name is in lower case.
 func passesOut(name string) bool {
-	switch name {
-	case "content-type", "content-length", "content-encoding", "content-disposition", "content-language",
-		"content-range", "accept-ranges", "etag", "last-modified", "retry-after", "allow":
-		return true
+	if !consistsOf(name, "-_.") {
+		return false
 	}
-	commandsProxy := hasAnyPrefix(name, "x-accel-", "x-sendfile", "x-lighttpd-", "x-litespeed-", "x-reproxy-", "x-envoy-")
-	commandsBrowser := hasAnyPrefix(name, "x-content-", "x-frame-", "x-xss-", "x-webkit-", "x-dns-prefetch-",
-		"x-download-options", "x-permitted-cross-domain-", "x-ua-compatible")
-	return strings.HasPrefix(name, "x-") && !commandsProxy && !commandsBrowser
+	name = strings.ReplaceAll(strings.ReplaceAll(name, "_", "-"), ".", "-") // as a gateway of the CGI kind would
+	return !commandsProxy(name) && !actsOnOrigin(name) && !strings.HasPrefix(name, "reparto-")
 }
 
-// filter returns the headers that pass, without those that Connection names. The result shares nothing with all.
-func filter(all http.Header, passes func(name string) bool) http.Header {
+// commandsProxy reports whether a header of a response is meant for a proxy or a cache before the balancer.
+func commandsProxy(name string) bool {
+	return strings.HasSuffix(name, "cache-control") || hasAnyPrefix(name, "proxy-", "surrogate-", "edge-control",
+		"x-accel-", "x-sendfile", "x-lighttpd-", "x-litespeed-", "x-reproxy-", "x-envoy-")
+}
+
+// actsOnOrigin reports whether a header of a response changes what a browser stores, permits or loads. The console
+// has the same origin as the response.
+func actsOnOrigin(name string) bool {
+	keepsState := hasAnyPrefix(name, "set-cookie", "set-login", "clear-site-data", "strict-transport-security",
+		"public-key-pins", "expect-ct", "alt-svc", "accept-ch", "critical-ch", "use-as-dictionary", "origin-agent-cluster",
+		"service-worker-", "sec-", "secure-session-", "shared-storage-", "attribution-reporting-", "ad-auction-",
+		"observe-browsing-topics")
+	grantsAccess := hasAnyPrefix(name, "access-control-", "cross-origin-", "timing-allow-origin", "private-network-access-",
+		"activate-storage-access", "allow-csp-from", "x-permitted-cross-domain-")
+	setsPolicy := hasAnyPrefix(name, "content-security-policy", "permissions-policy", "feature-policy", "referrer-policy",
+		"document-policy", "document-isolation-policy", "require-document-policy", "integrity-policy", "origin-trial",
+		"supports-loading-mode", "x-content-type-options", "x-content-security-policy", "x-webkit-csp", "x-frame-options",
+		"x-xss-protection", "x-download-options", "x-ua-compatible")
+	loads := name == "refresh" || name == "nel" || hasAnyPrefix(name, "report-to", "reporting-endpoints",
+		"speculation-rules", "sourcemap", "x-sourcemap", "x-dns-prefetch-")
+	return keepsState || grantsAccess || setsPolicy || loads
+}
+
+// filter returns the headers that pass, without those of the connection. The result shares nothing with all.
+func filter(all http.Header, passes func(name string) bool, dropped *Dropped) http.Header {
 	var ofConnection []string
 	for name, values := range all {
 		if strings.EqualFold(name, "Connection") {
@@ -50,63 +75,51 @@ func filter(all http.Header, passes func(name string) bool) http.Header {
 			}
 		}
 	}
-	passed := http.Header{}
+	passed := make(http.Header, len(all))
 	for name, values := range all {
-		// Servers of the CGI kind read an underscore or a dot as a hyphen, which would evade each rule.
-		if name == "" || !consistsOf(name, "-") {
-			continue
-		}
 		lower := strings.ToLower(name)
-		if !passes(lower) || slices.Contains(ofConnection, lower) {
-			continue
-		}
-		for _, value := range values {
-			passed.Add(name, value)
+		switch {
+		case name == "" || isOfConnection(lower) || slices.Contains(ofConnection, lower):
+		case !passes(lower) || len(lower) != len(name): // some letters outside ASCII have their lower case inside
+			dropped.note(name)
+		case len(values) > 0:
+			name = http.CanonicalHeaderKey(name)
+			passed[name] = append(passed[name], values...)
 		}
 	}
 	return passed
 }
 
-// toText replaces each byte of the values with the character of that number, as ISO 8859-1 does. A value need not be
-// UTF-8, but JSON must be.
-func toText(h http.Header) http.Header {
-	for _, values := range h {
-		for i, value := range values {
-			characters := make([]rune, len(value))
-			for j := range len(value) {
-				characters[j] = rune(value[j])
-			}
-			values[i] = string(characters)
-		}
-	}
-	return h
+// maxDropped is how many names a Dropped logs. Callers and servers choose the names.
+const maxDropped = 256
+
+// Dropped logs the name of each header that does not pass, once. It may be used concurrently. A nil *Dropped logs
+// nothing.
+type Dropped struct {
+	log     *slog.Logger
+	message string
+
+	mu     sync.Mutex
+	logged map[string]bool
 }
 
-var errValue = errors.New("the value of a header has a control character, or one above U+00FF")
-
-// fromText reverses toText.
-func fromText(h http.Header) (http.Header, error) {
-	for _, values := range h {
-		for i, value := range values {
-			octets := make([]byte, 0, len(value))
-			for _, c := range value {
-				isControl := c < ' ' && c != '\t' || c == unicode.MaxASCII
-				if isControl || c > unicode.MaxLatin1 {
-					return nil, errValue
-				}
-				octets = append(octets, byte(c))
-			}
-			values[i] = string(octets)
-		}
-	}
-	return h, nil
+// NewDropped returns a Dropped that logs with this message.
+func NewDropped(log *slog.Logger, message string) *Dropped {
+	return &Dropped{log: log, message: message, logged: map[string]bool{}}
 }
 
-// marshal is json.Marshal without the escapes for HTML, which would only use up the limits.
-func marshal(v any) []byte {
-	var text bytes.Buffer
-	encoder := json.NewEncoder(&text)
-	encoder.SetEscapeHTML(false)
-	_ = encoder.Encode(v) // never fails with numbers and strings
-	return bytes.TrimSpace(text.Bytes())
+func (d *Dropped) note(name string) {
+	if d == nil || strings.HasPrefix(name, "Reparto-") { // options for the balancer
+		return
+	}
+	name = name[:min(len(name), 100)]
+	d.mu.Lock()
+	isNew := !d.logged[name] && len(d.logged) < maxDropped
+	if isNew {
+		d.logged[strings.Clone(name)] = true
+	}
+	d.mu.Unlock()
+	if isNew {
+		d.log.Info(d.message, "header", name)
+	}
 }

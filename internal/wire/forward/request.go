@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"strings"
 )
 
 // The keys of a task's metadata.
@@ -15,6 +16,7 @@ const (
 	pathKey    = "http:path"
 	queryKey   = "http:query"
 	headersKey = "http:headers"
+	originKey  = "http:origin"
 )
 
 // IsContent reports whether a key of metadata has the query or the headers of a request.
@@ -39,22 +41,25 @@ type Request struct {
 	// Query is escaped, and has no question mark in front.
 	Query  string
 	Header http.Header
+	// Origin is the scheme and the host that the caller has asked, such as https://example.com. Empty: unknown.
+	Origin string
 }
 
 // Encode returns the metadata of the request's task. The error is ErrMethod or ErrPath.
-func (r Request) Encode() (map[string]string, error) {
-	r, err := r.checked()
+func (r Request) Encode(dropped *Dropped) (map[string]string, error) {
+	r, err := r.checked(dropped)
 	if err != nil {
 		return nil, err
 	}
 	return map[string]string{
 		methodKey: r.Method, pathKey: r.Path, queryKey: r.Query, headersKey: string(marshal(toText(r.Header))),
+		originKey: r.Origin,
 	}, nil
 }
 
 // DecodeRequest returns the request that may be sent for a task with this metadata.
 func DecodeRequest(metadata map[string]string) (Request, error) {
-	r := Request{Method: metadata[methodKey], Path: metadata[pathKey], Query: metadata[queryKey]}
+	r := Request{Method: metadata[methodKey], Path: metadata[pathKey], Query: metadata[queryKey], Origin: metadata[originKey]}
 	err := json.Unmarshal([]byte(cmp.Or(metadata[headersKey], "{}")), &r.Header)
 	if err == nil {
 		r.Header, err = fromText(r.Header)
@@ -62,11 +67,11 @@ func DecodeRequest(metadata map[string]string) (Request, error) {
 	if err != nil {
 		return Request{}, fmt.Errorf("%s: %w", headersKey, err)
 	}
-	return r.checked()
+	return r.checked(nil)
 }
 
 // checked returns the request as a server may see it.
-func (r Request) checked() (Request, error) {
+func (r Request) checked(dropped *Dropped) (Request, error) {
 	if !slices.Contains(Methods, r.Method) {
 		return Request{}, ErrMethod
 	}
@@ -74,6 +79,15 @@ func (r Request) checked() (Request, error) {
 	if err := CheckPath(r.Path); err != nil {
 		return Request{}, err
 	}
-	r.Header = filter(r.Header, passesIn)
+	r.Header = filter(r.Header, passesIn, dropped)
+	delete(r.Header, "Content-Length") // the worker counts the body itself
+	if !isOrigin(r.Origin) {
+		r.Origin = ""
+	}
 	return r, nil
+}
+
+func isOrigin(s string) bool {
+	scheme, host, _ := strings.Cut(s, "://")
+	return (scheme == "http" || scheme == "https") && host != "" && consistsOf(host, "-._:[]")
 }

@@ -23,7 +23,7 @@ func TestPassesOver_OtherMembersTakeNoTurns_CountsOnlyActiveWorkers(t *testing.T
 			for range 3 {
 				pos := r.Join(named(others), Member{Remote: others == remote})
 				if others == draining {
-					r.Drain(pos)
+					r.Withdraw(pos)
 				}
 			}
 			if got := r.PassesOver(); got != c.want {

@@ -69,6 +69,7 @@ class WorkerInfo:
         free_slots: Slots without a task.
         stuck_slots: Slots whose handlers have not returned a second after their cancellation.
         draining: The worker shuts down, and gets no more tasks.
+        paused: The worker takes no tasks for now, as while its HTTP server is not ready.
         connected_for: The age of the connection.
         last_heard_ago: The time since the worker's last message or heartbeat.
         tasks_done: Outcomes since the worker connected.
@@ -95,6 +96,7 @@ class WorkerInfo:
     tasks_failed: int = 0
     failing_functions: tuple[str, ...] = ()
     held_slots: int = 0
+    paused: bool = False
 
 
 def function_info(wire: pb.Function) -> FunctionInfo:
@@ -131,6 +133,7 @@ def worker_info(wire: pb.Worker) -> WorkerInfo:
         free_slots=wire.free_slots,
         stuck_slots=wire.stuck_slots,
         draining=wire.draining,
+        paused=wire.paused,
         connected_for=wire.connected_for.ToTimedelta(),
         last_heard_ago=wire.last_heard_ago.ToTimedelta(),
         tasks_done=wire.tasks_done,

@@ -166,6 +166,12 @@ class OutputAck(_message.Message):
     token: int
     def __init__(self, token: _Optional[int] = ..., number: _Optional[int] = ...) -> None: ...
 
+class Pause(_message.Message):
+    __slots__ = ["paused"]
+    PAUSED_FIELD_NUMBER: _ClassVar[int]
+    paused: bool
+    def __init__(self, paused: bool = ...) -> None: ...
+
 class Progress(_message.Message):
     __slots__ = ["message", "percent", "token"]
     MESSAGE_FIELD_NUMBER: _ClassVar[int]
@@ -435,10 +441,11 @@ class TaskResult(_message.Message):
     def __init__(self, task_id: _Optional[str] = ..., attempt: _Optional[int] = ..., token: _Optional[int] = ..., result: _Optional[bytes] = ..., failure: _Optional[_Union[_task_pb2.Failure, _Mapping]] = ..., result_ref: _Optional[str] = ..., suspend: _Optional[_Iterable[_Union[Suspend, _Mapping]]] = ..., output_items: _Optional[int] = ..., journal: _Optional[bytes] = ..., replaces_journal: bool = ..., steps_overlapped: bool = ..., failed_steps: _Optional[_Iterable[_Union[StepFailure, _Mapping]]] = ..., repeated_steps: _Optional[_Iterable[str]] = ..., result_metadata: _Optional[_Mapping[str, str]] = ...) -> None: ...
 
 class WorkRequest(_message.Message):
-    __slots__ = ["drain", "heartbeat", "output", "progress", "register", "running_steps", "saves", "task_results"]
+    __slots__ = ["drain", "heartbeat", "output", "pause", "progress", "register", "running_steps", "saves", "task_results"]
     DRAIN_FIELD_NUMBER: _ClassVar[int]
     HEARTBEAT_FIELD_NUMBER: _ClassVar[int]
     OUTPUT_FIELD_NUMBER: _ClassVar[int]
+    PAUSE_FIELD_NUMBER: _ClassVar[int]
     PROGRESS_FIELD_NUMBER: _ClassVar[int]
     REGISTER_FIELD_NUMBER: _ClassVar[int]
     RUNNING_STEPS_FIELD_NUMBER: _ClassVar[int]
@@ -447,12 +454,13 @@ class WorkRequest(_message.Message):
     drain: Drain
     heartbeat: Heartbeat
     output: _containers.RepeatedCompositeFieldContainer[Output]
+    pause: Pause
     progress: _containers.RepeatedCompositeFieldContainer[Progress]
     register: Register
     running_steps: _containers.RepeatedCompositeFieldContainer[RunningStep]
     saves: _containers.RepeatedCompositeFieldContainer[Save]
     task_results: _containers.RepeatedCompositeFieldContainer[TaskResult]
-    def __init__(self, register: _Optional[_Union[Register, _Mapping]] = ..., task_results: _Optional[_Iterable[_Union[TaskResult, _Mapping]]] = ..., progress: _Optional[_Iterable[_Union[Progress, _Mapping]]] = ..., heartbeat: _Optional[_Union[Heartbeat, _Mapping]] = ..., drain: _Optional[_Union[Drain, _Mapping]] = ..., saves: _Optional[_Iterable[_Union[Save, _Mapping]]] = ..., output: _Optional[_Iterable[_Union[Output, _Mapping]]] = ..., running_steps: _Optional[_Iterable[_Union[RunningStep, _Mapping]]] = ...) -> None: ...
+    def __init__(self, register: _Optional[_Union[Register, _Mapping]] = ..., task_results: _Optional[_Iterable[_Union[TaskResult, _Mapping]]] = ..., progress: _Optional[_Iterable[_Union[Progress, _Mapping]]] = ..., heartbeat: _Optional[_Union[Heartbeat, _Mapping]] = ..., drain: _Optional[_Union[Drain, _Mapping]] = ..., saves: _Optional[_Iterable[_Union[Save, _Mapping]]] = ..., output: _Optional[_Iterable[_Union[Output, _Mapping]]] = ..., running_steps: _Optional[_Iterable[_Union[RunningStep, _Mapping]]] = ..., pause: _Optional[_Union[Pause, _Mapping]] = ...) -> None: ...
 
 class WorkResponse(_message.Message):
     __slots__ = ["ack", "acked_tokens", "assign_tasks", "cancel_tasks", "drain", "heartbeat", "output_acks", "saved"]

@@ -67,6 +67,8 @@ export interface WorkerInfo {
   stuckSlots: number;
   /** The worker shuts down, and gets no more tasks. */
   draining: boolean;
+  /** The worker takes no tasks for now, as while its HTTP server is not ready. */
+  paused: boolean;
   /** In milliseconds. */
   connectedFor: number;
   /** Milliseconds since the worker's last message or heartbeat. */
@@ -121,6 +123,7 @@ export function workerInfo(wire: Worker): WorkerInfo {
     freeSlots: wire.freeSlots,
     stuckSlots: wire.stuckSlots,
     draining: wire.draining,
+    paused: wire.paused,
     connectedFor: msOf(wire.connectedFor),
     lastHeardAgo: msOf(wire.lastHeardAgo),
     tasksDone: Number(wire.tasksDone),

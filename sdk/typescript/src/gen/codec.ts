@@ -556,6 +556,7 @@ function readTimestamp(r: Reader, end: number): wkt.Timestamp {
 }
 
 function writeWorkRequest(w: Writer, m: worker.WorkRequest): void {
+  if (m.pause !== undefined) w.message(worker.PauseSchema, m.pause).tag(74);
   for (let i = m.runningSteps.length - 1; i >= 0; i--) w.message(worker.RunningStepSchema, m.runningSteps[i]!).tag(66);
   for (let i = m.output.length - 1; i >= 0; i--) { const { size } = w; writeOutput(w, m.output[i]!); w.lengthSince(size).tag(58); }
   for (let i = m.saves.length - 1; i >= 0; i--) { const { size } = w; writeSave(w, m.saves[i]!); w.lengthSince(size).tag(50); }

@@ -1,0 +1,238 @@
+package forwarder
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"net/http"
+	"sync"
+	"time"
+
+	"reparto/internal/wire/forward"
+)
+
+const (
+	probeInterval = time.Second
+	probeTimeout  = 5 * time.Second
+	// maxProbeBody is the longest body that a probe reads, so that its server logs no broken connection.
+	maxProbeBody = 1 << 20
+	// remindAfter is how often the log repeats that the server is not ready.
+	remindAfter = time.Minute
+)
+
+var errNotReady = errors.New("the server is not ready")
+
+// serverState is what a monitor knows of its server.
+type serverState uint8
+
+const (
+	// notReady: the worker is paused, and gives back the calls that were on their way.
+	notReady serverState = iota
+	// ready: requests are sent.
+	ready
+	// doubted: a request has got a 503 or no answer. Further ones wait for the verdict of a probe.
+	doubted
+)
+
+// monitor decides whether a server gets requests, by their outcomes and by probes.
+//
+// Without a health path, it probes a ready server only while no request is open, since a busy server with one thread
+// answers no probe.
+type monitor struct {
+	server    *Server
+	log       *slog.Logger
+	transport *http.Transport // its own, so that each probe needs a new connection
+	readiness forward.Readiness
+	wake      chan struct{} // asks run for a probe at once
+
+	mu      sync.Mutex
+	state   serverState
+	changed chan struct{} // closed and replaced when state changes
+	open    int           // requests between enter and leave
+	// failures counts the requests that have cast doubt. A probe says nothing about those after its start.
+	failures uint64
+	warned   time.Time // when the log last said that the server is not ready; zero while it is
+}
+
+func newMonitor(s *Server, log *slog.Logger) *monitor {
+	m := &monitor{
+		server: s, log: log, transport: s.newTransport(false), wake: make(chan struct{}, 1), changed: make(chan struct{}),
+	}
+	m.readiness.SetPaused(true)
+	return m
+}
+
+// set changes the state. The caller holds m.mu.
+func (m *monitor) set(state serverState) {
+	if m.state == state {
+		return
+	}
+	m.state = state
+	m.readiness.SetPaused(state == notReady)
+	close(m.changed)
+	m.changed = make(chan struct{})
+}
+
+// await waits until the state is another one, or returns the cause of ctx. The caller holds m.mu, which await
+// releases meanwhile.
+func (m *monitor) await(ctx context.Context, while serverState) error {
+	for m.state == while && ctx.Err() == nil {
+		changed := m.changed
+		m.mu.Unlock()
+		select {
+		case <-changed:
+		case <-ctx.Done():
+		}
+		m.mu.Lock()
+	}
+	return context.Cause(ctx)
+}
+
+// awaitReady returns false if ctx ends before the server is ready.
+func (m *monitor) awaitReady(ctx context.Context) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.await(ctx, notReady) == nil
+}
+
+// enter returns nil if a request may be sent; then call leave. It waits while the server is doubted.
+func (m *monitor) enter(ctx context.Context) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if err := m.await(ctx, doubted); err != nil {
+		return err
+	}
+	if m.state == notReady {
+		return errNotReady
+	}
+	m.open++
+	return nil
+}
+
+func (m *monitor) leave() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.open--
+}
+
+// refused records that a request has found no connection. The next probe comes at its usual time.
+func (m *monitor) refused() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.failures++
+	m.set(notReady)
+}
+
+// doubt holds further requests back until a probe has been answered.
+func (m *monitor) doubt() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.failures++
+	if m.state == ready {
+		m.set(doubted)
+	}
+	if m.state == doubted {
+		select {
+		case m.wake <- struct{}{}:
+		default:
+		}
+	}
+}
+
+// abandoned is for a request whose caller has left or timed out before any answer. That casts doubt only if the server
+// has no other request to be busy with.
+func (m *monitor) abandoned() {
+	m.mu.Lock()
+	isAlone := m.open == 1
+	m.mu.Unlock()
+	if isAlone {
+		m.doubt()
+	}
+}
+
+// run probes the server until ctx ends.
+func (m *monitor) run(ctx context.Context) {
+	tick := time.NewTicker(probeInterval)
+	defer tick.Stop()
+	for {
+		m.check(ctx)
+		select {
+		case <-tick.C:
+		case <-m.wake:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// check probes the server if that is due, and applies the verdict.
+func (m *monitor) check(ctx context.Context) {
+	m.mu.Lock()
+	isBusy, failures := m.state == ready && m.open > 0, m.failures
+	m.mu.Unlock()
+	if isBusy && m.server.health == nil {
+		return
+	}
+	err := m.probe(ctx)
+	switch {
+	case ctx.Err() != nil:
+	case err != nil && m.fail():
+		m.log.Warn("the server is not ready, so the worker takes no requests", "url", m.server.URL(), "error", err)
+	case err == nil && m.pass(failures):
+		m.log.Info("the server is ready", "url", m.server.URL())
+	}
+}
+
+// fail applies a bad probe, and reports whether to log that.
+func (m *monitor) fail() bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.set(notReady)
+	if time.Since(m.warned) < remindAfter {
+		return false
+	}
+	m.warned = time.Now()
+	return true
+}
+
+// pass applies a good probe that began after so many failures, and reports whether it has ended a pause.
+func (m *monitor) pass(failures uint64) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.failures != failures {
+		return false
+	}
+	was := m.state
+	m.set(ready)
+	m.warned = time.Time{}
+	return was == notReady
+}
+
+// probe returns nil if the server answers a GET of its health path with a status below 400. Without one, it asks the
+// server's URL, for which any status but 503 will do.
+func (m *monitor) probe(ctx context.Context) error {
+	ctx, cancel := context.WithTimeoutCause(ctx, probeTimeout, fmt.Errorf("it has not answered within %v", probeTimeout))
+	defer cancel()
+	path, get := m.server.base.EscapedPath(), forward.Request{Method: http.MethodGet, Header: http.Header{}}
+	health := m.server.health
+	if health != nil {
+		path, get.Query = health.EscapedPath(), health.RawQuery
+	}
+	resp, err := m.transport.RoundTrip(m.server.newRequest(ctx, path, get))
+	if err != nil {
+		return err
+	}
+	defer resp.Body.Close()
+	if 0 < resp.ContentLength && resp.ContentLength <= maxProbeBody {
+		_, _ = io.Copy(io.Discard, resp.Body) // only the status counts
+	}
+	switch {
+	case resp.StatusCode == http.StatusServiceUnavailable:
+		return errors.New("it answers with 503, as while it loads")
+	case health != nil && resp.StatusCode >= http.StatusBadRequest:
+		return fmt.Errorf("it answers %s with %d", path, resp.StatusCode)
+	}
+	return nil
+}

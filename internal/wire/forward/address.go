@@ -1,0 +1,167 @@
+package forward
+
+import (
+	"cmp"
+	"fmt"
+	"net/http"
+	"net/netip"
+	"net/url"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// Public is where the caller of a request reaches a forwarded server.
+type Public struct {
+	Function string
+	// Origin is as in Request.
+	Origin string
+}
+
+// HasHost reports whether an address names the balancer's host and port.
+func (p Public) HasHost(address *url.URL) bool {
+	origin, err := url.Parse(p.Origin)
+	return err == nil && SameHost(origin, address)
+}
+
+// SameHost reports whether two URLs have the same host and port. The default ports of HTTP and HTTPS count as one,
+// since a proxy may add TLS.
+func SameHost(a, b *url.URL) bool {
+	return strings.EqualFold(a.Hostname(), b.Hostname()) && ownPort(a) == ownPort(b)
+}
+
+// ownPort returns the port of a URL, or "" for a default one.
+func ownPort(u *url.URL) string {
+	port := strings.TrimLeft(u.Port(), "0")
+	if port == "80" || port == "443" {
+		return ""
+	}
+	return port
+}
+
+// allows reports whether a caller may get an address. It must lead to the function's own paths, or to another site: a
+// client would take its credentials to any other path of the balancer.
+func (p Public) allows(address string) bool {
+	beforeQuery, _, _ := strings.Cut(address, "?")
+	u, err := url.Parse(address)
+	switch {
+	case err != nil || strings.Contains(beforeQuery, `\`): // a browser reads a backslash as a slash
+		return false
+	case u.Scheme != "" && u.Scheme != "http" && u.Scheme != "https":
+		return true
+	case u.Host == "" && u.Scheme != "", u.Host != "" && !isPlainHost(u.Hostname()):
+		return false
+	case u.Host != "" && !p.HasHost(u):
+		return true
+	}
+	rest, isBelow := strings.CutPrefix(cmp.Or(u.RawPath, u.EscapedPath()), p.Function)
+	return isBelow && CheckPath(rest) == nil
+}
+
+// numberAtEnd matches a host that browsers read as an address of IPv4, such as 0x7f.1.
+var numberAtEnd = regexp.MustCompile(`(?i)(^|\.)(0x[0-9a-f]*|[0-9]+)\.?$`)
+
+// isPlainHost reports whether a host is not another spelling of a name or an address.
+func isPlainHost(host string) bool {
+	if ip, err := netip.ParseAddr(host); err == nil {
+		return strings.EqualFold(ip.String(), host)
+	}
+	return host != "" && consistsOf(host, "-._") && !numberAtEnd.MatchString(host)
+}
+
+// link matches the address and the parameters of one link in the header Link.
+var link = regexp.MustCompile(`<([^>]*)>((?:"(?:[^"\\]|\\.)*"|[^,])*)`)
+
+// MapAddresses replaces each address in Location, Content-Location and Link by what to returns for it.
+func (h Head) MapAddresses(to func(address string) string) {
+	for _, name := range []string{"Location", "Content-Location"} {
+		for i, address := range h.Header[name] {
+			h.Header[name][i] = to(address)
+		}
+	}
+	for i, links := range h.Header["Link"] {
+		h.Header["Link"][i] = link.ReplaceAllStringFunc(links, func(one string) string {
+			address, parameters, _ := strings.Cut(one[1:], ">")
+			return "<" + to(address) + ">" + parameters
+		})
+	}
+}
+
+// IsRedirect reports whether clients follow the head's Location.
+func (h Head) IsRedirect() bool {
+	switch h.Status {
+	case http.StatusMovedPermanently, http.StatusFound, http.StatusSeeOther, http.StatusTemporaryRedirect,
+		http.StatusPermanentRedirect:
+		return true
+	}
+	return false
+}
+
+// AddressError refuses an answer that would look complete without an address that may not pass.
+type AddressError struct {
+	// Role is what the answer does with the address.
+	Role    string
+	Address string
+}
+
+func (e *AddressError) Error() string {
+	place, _, _ := strings.Cut(e.Address, "?") // a query may have a signature
+	return fmt.Sprintf("the server has got the request, and %s %.200q, which is not below the URL of --forward", e.Role, place)
+}
+
+// checkAddresses removes the addresses that a caller may not get, or returns an *AddressError.
+func (h Head) checkAddresses(p Public, dropped *Dropped) error {
+	for _, name := range []string{"Location", "Content-Location"} {
+		i := slices.IndexFunc(h.Header[name], func(address string) bool { return !p.allows(address) })
+		if i < 0 {
+			continue
+		}
+		if name == "Location" && h.IsRedirect() {
+			return &AddressError{Role: "redirects to", Address: h.Header[name][i]}
+		}
+		delete(h.Header, name)
+		dropped.note(name)
+	}
+	return h.checkLinks(p, dropped)
+}
+
+// The relations of a link that continue a list, and those that make a browser or a proxy load its address.
+var (
+	pageRelations = []string{"next", "prev", "previous"}
+	loadRelations = []string{
+		"preload", "modulepreload", "prefetch", "prerender", "preconnect", "dns-prefetch", "stylesheet", "icon",
+		"manifest", "serviceworker", "compression-dictionary",
+	}
+)
+
+func (h Head) checkLinks(p Public, dropped *Dropped) error {
+	values := h.Header["Link"]
+	delete(h.Header, "Link")
+	for _, value := range values {
+		var kept []string
+		for _, one := range link.FindAllStringSubmatch(value, -1) {
+			address, parameters := one[1], one[2]
+			isAllowed := p.allows(address)
+			switch {
+			case !isAllowed && mentions(parameters, pageRelations):
+				return &AddressError{Role: "continues its list at", Address: address}
+			case !isAllowed || mentions(parameters, loadRelations):
+				dropped.note("Link")
+			default:
+				kept = append(kept, one[0])
+			}
+		}
+		if len(kept) > 0 {
+			h.Header.Add("Link", strings.Join(kept, ", "))
+		}
+	}
+	return nil
+}
+
+// mentions reports whether the parameters of a link have one of these words. It does not look for rel, since parsers
+// differ in which of several they take.
+func mentions(parameters string, words []string) bool {
+	plain := strings.ToLower(strings.ReplaceAll(parameters, `\`, ""))
+	found := strings.FieldsFunc(plain, func(c rune) bool { return c != '-' && (c < 'a' || c > 'z') })
+	return slices.ContainsFunc(found, func(word string) bool { return slices.Contains(words, word) })
+}

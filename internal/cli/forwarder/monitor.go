@@ -216,6 +216,8 @@ func (m *monitor) probe(ctx context.Context) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, probeTimeout, fmt.Errorf("it has not answered within %v", probeTimeout))
 	defer cancel()
 	path, get := m.server.base.EscapedPath(), forward.Request{Method: http.MethodGet, Header: http.Header{}}
+	// The MCP SDK's server opens a session for each request that names none, and keeps it until it restarts.
+	get.Header.Set("Mcp-Session-Id", "probe")
 	health := m.server.health
 	if health != nil {
 		path, get.Query = health.EscapedPath(), health.RawQuery

@@ -83,7 +83,7 @@ func TestMCP_ClientAndServerOfTheSDK_AnswersAreEqual(t *testing.T) {
 	_, port, _ := net.SplitHostPort(address)
 	server := python(t, "tools.py", port)
 	got := printed(t, "tools_client.py", forward(t, "http://"+address+"/mcp"))
-	wantEqual(t, got, printed(t, "tools_client.py", "http://"+address+"/mcp"), "has a session: True", "progress 3.0", "blue")
+	wantEqual(t, got, printed(t, "tools_client.py", "http://"+address+"/mcp"), "has a session: True", "'result': 3", "blue")
 	server.WaitLines(2, "DELETE /mcp")
 	if n := server.Count("Created new"); n != 2 {
 		t.Errorf("two clients and the worker's probes have opened %d sessions", n)

@@ -13,10 +13,8 @@ class Colour(BaseModel):
 
 
 @server.tool()
-async def count(to: int, context: Context) -> int:
-    for number in range(1, to + 1):
-        await context.report_progress(number, to)
-    return to
+def add(a: int, b: int) -> int:
+    return a + b
 
 
 @server.tool()

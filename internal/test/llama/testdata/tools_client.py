@@ -12,10 +12,6 @@ async def choose(*_: object) -> ElicitResult:
     return ElicitResult(action="accept", content={"name": "blue"})
 
 
-async def show_progress(progress: float, total: float | None, _: str | None) -> None:
-    print("progress", progress, total)
-
-
 async def main() -> None:
     async with (
         streamable_http_client(sys.argv[1]) as (incoming, outgoing, session_id),
@@ -23,7 +19,7 @@ async def main() -> None:
     ):
         print((await session.initialize()).serverInfo.name, "has a session:", bool(session_id()))
         print([tool.name for tool in (await session.list_tools()).tools])
-        print((await session.call_tool("count", {"to": 3}, progress_callback=show_progress)).structuredContent)
+        print((await session.call_tool("add", {"a": 1, "b": 2})).structuredContent)
         print((await session.call_tool("paint")).structuredContent)
 
 

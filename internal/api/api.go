@@ -9,6 +9,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"sync"
 
@@ -106,7 +107,7 @@ func New(b Backend, o Options) *Services {
 	s.Tasks = &Tasks{shared: all, backend: b, blobs: s.Payloads, admin: s.Admin, calls: sync.Pool{New: newCall}, scans: make(chan struct{}, maxScans)}
 	s.Tasks.taskReads = make(chan struct{}, maxTaskReads)
 	s.Tasks.seal.store = b
-	s.Tasks.pipes = output.NewPipes(o.Account)
+	s.Tasks.pipes = cmp.Or(o.Pipes, output.NewPipes(o.Account))
 	s.scheduler = scheduler.New(b, s.scheduledTask, o.Scheduler)
 	s.serveOthers()
 	s.limitOwners()

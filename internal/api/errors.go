@@ -23,6 +23,7 @@ import (
 	"reparto/internal/core/task"
 	"reparto/internal/engine/account"
 	"reparto/internal/engine/dispatch"
+	"reparto/internal/engine/output"
 	"reparto/internal/engine/scheduler"
 	"reparto/internal/engine/waits"
 	"reparto/internal/wire/remedy"
@@ -248,6 +249,7 @@ var refusalOf = []struct {
 	{waits.ErrCycle, codes.FailedPrecondition, reason.DependencyFailed, 0},
 	{errNoBlobs, codes.FailedPrecondition, reason.NoBlobs, 0},
 	{errIsBlob, codes.FailedPrecondition, reason.ResultIsBlob, 0},
+	{output.ErrBehind, codes.ResourceExhausted, reason.StreamLimit, retryHint},
 	{ErrSlowConsumer, codes.ResourceExhausted, reason.SlowConsumer, retryHint},
 	{ErrSlowWatcher, codes.ResourceExhausted, reason.SlowConsumer, retryHint},
 	{scheduler.ErrNotFound, codes.NotFound, reason.ScheduleNotFound, 0},

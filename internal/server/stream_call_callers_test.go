@@ -111,20 +111,3 @@ func TestStreamCall_StalledCallerLeaves_FreesTheMemoryOfItsPieces(t *testing.T) 
 		})
 	})
 }
-
-func TestStreamCall_CallerTakesNothingForAMinute_LosesItsSlot(t *testing.T) {
-	simulate(t, func(t *testing.T, at *site) {
-		b := at.balancer("a", Options{}, smallWindow)
-		b.work(floodHandlers(new(atomic.Int32)), 1)
-		stalled := b.streamCall(t, &pb.SubmitRequest{Function: "flood"})
-		time.Sleep(time.Second)
-		b.streamCall(t, &pb.SubmitRequest{Function: "flood"}).wantFlood()
-		last := stalled.next()
-		for strings.HasPrefix(last, " ") {
-			last = stalled.next()
-		}
-		if last != "Aborted SEND_BLOCKED" {
-			t.Errorf("the stalled call has ended with %q", last)
-		}
-	})
-}

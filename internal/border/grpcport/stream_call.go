@@ -12,17 +12,25 @@ import (
 	"reparto/internal/wire/loop"
 )
 
-// minPieceLimit is the least send limit of StreamCall. Its caller may work on each piece before it reads the next, and
-// its library opens the window again only after many of them.
-const minPieceLimit = time.Minute
-
-// StreamCall sends the pieces of a task's answer and its outcome, unless the client leaves or stops reading.
+// StreamCall sends the pieces of a task's answer and its outcome, unless the client leaves.
+//
+// The send limit applies only after the call's timeout. A client's library opens its window again only when its
+// program has read a good part of it, so a slow reader looks like one that has stopped.
 func (s *taskService) StreamCall(req *pb.SubmitRequest, stream grpc.ServerStreamingServer[pb.StreamCallResponse]) error {
 	s.events.preventRepeat(stream.Context(), req)
 	interrupted := make(chan error, 1)
-	o := api.StreamOptions{Interrupt: func(err error) { interrupted <- err }}
-	limit := max(s.limits.SendLimit, minPieceLimit)
-	return s.sendUntil(stream, limit, interrupted, func(sends *sendWatch) error {
+	var deadline atomic.Pointer[time.Time] // set before the first send
+	o := api.StreamOptions{
+		Interrupt:   func(err error) { interrupted <- err },
+		SetDeadline: func(t time.Time) { deadline.Store(&t) },
+	}
+	whenBlocked := func() error {
+		if time.Now().Before(*deadline.Load()) {
+			return nil
+		}
+		return api.UnreadAtTimeout()
+	}
+	return s.sendUntil(stream, interrupted, whenBlocked, func(sends *sendWatch) error {
 		paced := newPacedStream(stream)
 		return s.ServeStreamCall(stream.Context(), req, o, func(m *pb.StreamCallResponse) error { return sends.send(paced, m) })
 	})

@@ -1,8 +1,6 @@
 package grpcport
 
 import (
-	"time"
-
 	"google.golang.org/grpc"
 
 	pb "reparto/gen/reparto/v1"
@@ -19,12 +17,15 @@ func (s *taskService) WatchTasks(req *pb.WatchTasksRequest, stream grpc.ServerSt
 
 // sendAll calls run, and returns with it or once one of its sends is blocked.
 func (s *taskService) sendAll(stream grpc.ServerStream, run func(*sendWatch) error) error {
-	return s.sendUntil(stream, s.limits.SendLimit, nil, run)
+	return s.sendUntil(stream, nil, func() error { return api.Refuse(dispatch.ErrSendBlocked) }, run)
 }
 
-// sendUntil is sendAll with a limit for a send. It also returns with an error from interrupted.
-func (s *taskService) sendUntil(stream grpc.ServerStream, limit time.Duration, interrupted <-chan error, run func(*sendWatch) error) error {
-	sends := startSendWatch(stream, limit)
+// sendUntil is like sendAll, but a send stays blocked for as long as whenBlocked returns no error. It also returns
+// with an error from interrupted.
+func (s *taskService) sendUntil(
+	stream grpc.ServerStream, interrupted <-chan error, whenBlocked func() error, run func(*sendWatch) error,
+) error {
+	sends := startSendWatch(stream, s.limits.SendLimit)
 	defer sends.ticker.Stop()
 	ended := make(chan error, 1)
 	s.events.run(stream.Context(), ended, func() error { return run(sends) })
@@ -35,8 +36,11 @@ func (s *taskService) sendUntil(stream grpc.ServerStream, limit time.Duration, i
 		case err := <-interrupted:
 			return err
 		case <-sends.ticker.C:
-			if sends.blocked() {
-				return api.Refuse(dispatch.ErrSendBlocked)
+			if !sends.blocked() {
+				continue
+			}
+			if err := whenBlocked(); err != nil {
+				return err
 			}
 		}
 	}

@@ -2,6 +2,7 @@ package httpport
 
 import (
 	"net/http"
+	"sync"
 	"time"
 )
 
@@ -17,6 +18,10 @@ type response struct {
 	socket  streamSocket
 	// broken means that the handler could not complete the body, so the response must be aborted.
 	broken bool
+
+	mu sync.Mutex // makes a change of patientUntil and of the connection's deadline one step
+	// patientUntil is the earliest time at which a write may fail for its duration.
+	patientUntil time.Time
 }
 
 // Unwrap lets http.ResponseController reach the connection.
@@ -47,5 +52,11 @@ func (w *response) Flush() { _ = http.NewResponseController(w.ResponseWriter).Fl
 
 // extend gives the client the full time to read the next part of the response.
 func (w *response) extend() {
-	_ = http.NewResponseController(w.ResponseWriter).SetWriteDeadline(time.Now().Add(w.limit)) // fails only in tests with a recorder
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	deadline := time.Now().Add(w.limit)
+	if w.patientUntil.After(deadline) {
+		deadline = w.patientUntil
+	}
+	_ = http.NewResponseController(w.ResponseWriter).SetWriteDeadline(deadline) // fails only in tests with a recorder
 }

@@ -32,11 +32,26 @@ func (w *response) streamOptions(r *http.Request) api.StreamOptions {
 	if r.ProtoMajor == 1 { // HTTP/2 has a window for each answer, and its connection serves others too
 		w.socket.conn, _ = r.Context().Value(connKey{}).(net.Conn)
 	}
-	return api.StreamOptions{Interrupt: w.interrupt}
+	o := api.StreamOptions{Interrupt: w.interrupt, SetDeadline: w.bePatientUntil}
+	if r.Pattern == forwardRoute { // its timeout is long by default, and a server has few slots
+		o.IdleLimit, o.Delivered = w.limit, func() uint64 { return listen.Delivered(w.socket.conn) }
+	}
+	return o
+}
+
+// bePatientUntil lets the following writes block until after the deadline of a call. The margin lets the call end at
+// its timeout: a write that fails would end it as if its caller had left.
+func (w *response) bePatientUntil(deadline time.Time) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.patientUntil = deadline.Add(time.Second)
 }
 
 // interrupt makes a write that blocks fail. It may be called beside that write.
 func (w *response) interrupt(error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.patientUntil = time.Time{}
 	_ = http.NewResponseController(w.ResponseWriter).SetWriteDeadline(time.Now()) // fails only in tests with a recorder
 }
 

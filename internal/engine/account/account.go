@@ -125,6 +125,12 @@ func (a *Account) Counted() int {
 // Full reports whether the limit is reached.
 func (a *Account) Full() bool { return a != nil && a.Limit() > 0 && a.Usage().Total() >= a.Limit() }
 
+// Available returns how many bytes a kind may hold in all, beside what the others hold now. It needs a limit.
+func (a *Account) Available(k Kind) int {
+	u, limit := a.Usage(), a.Limit()
+	return max(limit-u.Total()+u[k], k.reserve(limit))
+}
+
 // Outside returns the bytes in use outside the core, and how many of them the reserves cover.
 func (a *Account) Outside() (bytes, reserved int) {
 	for k, limit := Output, a.Limit(); k < kinds; k++ {

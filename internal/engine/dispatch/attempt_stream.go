@@ -1,6 +1,7 @@
 package dispatch
 
 import (
+	"context"
 	"slices"
 
 	"reparto/internal/core/task"
@@ -9,7 +10,7 @@ import (
 
 // PieceWaiter is the Waiter of a task that streams; see task.Streaming.
 type PieceWaiter interface {
-	// Pipe returns the pipe for the task's output. It must neither block nor call the Dispatcher.
+	// Pipe returns the pipe for the task's output, or nil if it does not stream. It must neither block nor call the Dispatcher.
 	Pipe() *output.Pipe
 }
 
@@ -30,14 +31,41 @@ func (s *session) pipeOf(token uint64, hasPiece bool) *output.Pipe {
 	return w.Pipe()
 }
 
-// passToCaller passes output on if it is of a task that streams, and reports that. The caller holds d.mu.
-func (s *session) passToCaller(o Output) bool {
+// A Hold slows a worker whose pieces don't fit the memory. Call it before you read the worker's next message. It
+// blocks until there is room or ctx ends, and that time does not count as silence of the worker.
+type Hold func(ctx context.Context)
+
+func (s *session) holdFor(full *output.Pipes) Hold {
+	return func(ctx context.Context) {
+		s.isHeld.Store(true)
+		full.AwaitRoom(ctx)
+		s.Heard()
+		s.isHeld.Store(false)
+	}
+}
+
+// passToCaller passes output on if it is of a task that streams, and reports that. It sets hold if the worker must
+// wait. The caller holds d.mu.
+func (s *session) passToCaller(o Output, hold *Hold) bool {
 	hasPiece := slices.ContainsFunc(o.Items, func(it output.Item) bool { return it.Kind == output.Data })
 	pipe := s.pipeOf(o.Token, hasPiece)
-	if pipe != nil {
-		pipe.Add(&s.sendQueue, o.Token, o.Items)
+	if pipe == nil {
+		return false
 	}
-	return pipe != nil
+	if full := pipe.Add(&s.sendQueue, o.Token, o.Items); full != nil {
+		*hold = s.holdFor(full)
+	}
+	return true
+}
+
+// abandonReason returns why the tasks of a waiter that withdraws are cancelled. The caller of a broken pipe has not
+// left: the balancer has cut it off.
+func abandonReason(w Waiter) string {
+	streamed, mayStream := w.(PieceWaiter)
+	if mayStream && streamed.Pipe() != nil && streamed.Pipe().Err() != nil {
+		return task.ReasonCancelled
+	}
+	return task.CancelClientGone
 }
 
 // endForCaller is like passToCaller, for the number of items that a result names.

@@ -17,8 +17,8 @@ const maxMessageItems = 4096
 
 // emitted is output that the worker of a foreign task has sent.
 type emitted struct {
-	number uint64 // in Link.running
-	worker output.Acker
+	number uint64       // in Link.running
+	worker output.Acker // nil: there is no output, and the task's Transit must shed its items
 	dispatch.Output
 }
 
@@ -40,11 +40,24 @@ func (l *Link) keepOutput(all []emitted) {
 		}
 		f := *found
 		if f.transit == nil {
-			f.transit = l.backend.Outputs().NewTransit()
+			f.transit = l.newTransit(f)
 		}
-		f.transit.Add(e.worker, e.Token, e.Items)
+		if e.worker == nil {
+			f.transit.Shed()
+		} else {
+			f.transit.Add(e.worker, e.Token, e.Items)
+		}
 		f.queueOutput()
 	}
+}
+
+// newTransit returns the Transit for the output of a running task.
+func (l *Link) newTransit(f *foreign) *output.Transit {
+	if !f.streams {
+		return l.backend.Outputs().NewTransit()
+	}
+	number := f.number
+	return l.backend.Outputs().NewPieceTransit(func() { l.outcomes.Output(number, dispatch.Output{}, nil) })
 }
 
 // queueOutput has the next Results look for output of the task.

@@ -112,7 +112,7 @@ func TestTake_TaskWithoutOutput_CostsNothing(t *testing.T) {
 			t.Errorf("HasOutput is %v after %d writes; want only the write of the outcome", r.HasOutput, s.store.Writes()-before)
 		}
 	})
-	streams, changes := output.New(nil, output.Options{}), []task.Change{storetest.New(storetest.Small("t", task.Running))}
+	streams, changes := output.New(nil, nil, output.Options{}), []task.Change{storetest.New(storetest.Small("t", task.Running))}
 	if n := testing.AllocsPerRun(100, func() { streams.Take(changes, 1) }); n > 0 {
 		t.Errorf("Take allocates %v times", n)
 	}

@@ -64,7 +64,7 @@ type idleHolder struct{ Holder }
 func (idleHolder) WriteSoon() {}
 
 func TestTake_MoreThanTheLimit_LeavesTheRestExceptForChangedTasks(t *testing.T) {
-	s := New(idleHolder{}, Options{})
+	s := New(idleHolder{}, nil, Options{})
 	for _, id := range []string{"a", "b", "c", "d"} {
 		s.Append(Source{TaskID: id, Attempt: 1, First: true}, []Item{{Position: Position{Number: 1}, Kind: Data, Body: make([]byte, dueBytes)}})
 	}

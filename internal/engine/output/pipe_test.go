@@ -16,6 +16,8 @@ type pipedWorker struct {
 	items []Item
 	last  uint64
 	acks  int
+	// mustWait says that Add has asked for that, at the last item.
+	mustWait bool
 }
 
 func (w *pipedWorker) AckOutput(_, number uint64) {
@@ -29,13 +31,22 @@ func (w *pipedWorker) emit(p *Pipe, kind Kind, body []byte) {
 	w.last++
 	it := Item{Position: Position{Number: w.last}, Kind: kind, Body: body}
 	w.items = append(w.items, it)
-	p.Add(w, 1, []Item{it})
+	w.mustWait = p.Add(w, 1, []Item{it}) != nil
 }
 
 func (w *pipedWorker) fill(p *Pipe) {
 	for !w.isFull() && p.Err() == nil {
 		w.emit(p, Data, make([]byte, MaxItem))
 	}
+}
+
+func open(t *testing.T, all *Pipes, function string) *Pipe {
+	t.Helper()
+	p, err := all.Open(Flow{Function: function})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return p
 }
 
 func takeAll(p *Pipe) (pieces [][]byte) {
@@ -48,7 +59,7 @@ func takeAll(p *Pipe) (pieces [][]byte) {
 func TestPipe_RandomTurnsAndReconnects_PassesEachPieceOnceAndNeverStalls(t *testing.T) {
 	for seed := range uint64(30) {
 		r, a := rand.New(rand.NewPCG(seed, 0)), new(account.Account)
-		p, w := NewPipes(a).Open(""), &pipedWorker{}
+		p, w := open(t, NewPipes(a), "f"), &pipedWorker{}
 		var emitted, got [][]byte
 		for range 2000 {
 			switch turn := r.IntN(20); {
@@ -88,7 +99,7 @@ func TestPipe_RandomTurnsAndReconnects_PassesEachPieceOnceAndNeverStalls(t *test
 }
 
 func TestPipe_SmallPieces_AreAcknowledgedTogether(t *testing.T) {
-	p, w := NewPipes(nil).Open(""), &pipedWorker{}
+	p, w := open(t, NewPipes(nil), "f"), &pipedWorker{}
 	for range 100 {
 		w.emit(p, Data, []byte("token"))
 		takeAll(p)
@@ -124,7 +135,7 @@ func TestPipe_WorkerBreaksTheContract_IsNotWhole(t *testing.T) {
 			}
 		}, ErrOverrun},
 	} {
-		p, w := NewPipes(nil).Open(""), &pipedWorker{}
+		p, w := open(t, NewPipes(nil), "f"), &pipedWorker{}
 		w.emit(p, Data, []byte("a"))
 		w.emit(p, Data, []byte("b"))
 		if c.act(p, w); p.IsWhole() || !errors.Is(p.Err(), c.want) {
@@ -134,7 +145,7 @@ func TestPipe_WorkerBreaksTheContract_IsNotWhole(t *testing.T) {
 }
 
 func TestPipe_NextAttempt_NumbersItsItemsAnew(t *testing.T) {
-	p, first, second := NewPipes(nil).Open(""), &pipedWorker{}, &pipedWorker{}
+	p, first, second := open(t, NewPipes(nil), "f"), &pipedWorker{}, &pipedWorker{}
 	first.emit(p, Log, []byte("a"))
 	first.emit(p, Log, []byte("b"))
 	p.Next()
@@ -143,53 +154,5 @@ func TestPipe_NextAttempt_NumbersItsItemsAnew(t *testing.T) {
 	p.End(2, 1)
 	if got := takeAll(p); len(got) != 1 || !p.IsWhole() {
 		t.Errorf("got %q, %v", got, p.Err())
-	}
-}
-
-func TestPipes_StalledCallersFillTheirShare_TheLongestStalledBreak(t *testing.T) {
-	const limit = 16 << 20
-	a := new(account.Account)
-	a.SetLimit(limit)
-	all := NewPipes(a)
-	reading, reader := all.Open(""), &pipedWorker{}
-	var stalled []*Pipe
-	for range 100 {
-		reader.fill(reading)
-		reading.Next()
-		reading.Sent()
-		stalled = append(stalled, all.Open(""))
-		new(pipedWorker).fill(stalled[len(stalled)-1])
-		if held := a.Usage()[account.Pieces]; held > limit/4 || held < 256<<10 {
-			t.Fatalf("the pipes hold %d bytes", held)
-		}
-	}
-	firstWhole := slices.IndexFunc(stalled, func(p *Pipe) bool { return p.Err() == nil })
-	for i, p := range stalled {
-		if broken := errors.Is(p.Err(), ErrStalled); broken != (i < firstWhole) || broken && len(p.Next()) > 0 {
-			t.Errorf("pipe %d has %v, and the first whole one is %d", i, p.Err(), firstWhole)
-		}
-		p.Close()
-	}
-	if firstWhole < 86 || firstWhole > 88 || reading.Err() != nil {
-		t.Errorf("%d stalled pipes are broken, and the one that is read has %v", firstWhole, reading.Err())
-	}
-	if reading.Close(); a.Usage().Total() != 0 || all.bytes != 0 {
-		t.Errorf("closed pipes hold %v", a.Usage())
-	}
-}
-
-func TestPipes_AccountIsFullOfTasks_KeepTheirReserve(t *testing.T) {
-	const limit = 64 << 20
-	a := new(account.Account)
-	a.SetLimit(limit)
-	a.Set(account.Tasks, limit)
-	all := NewPipes(a)
-	var last *Pipe
-	for range 50 {
-		last = all.Open("")
-		new(pipedWorker).fill(last)
-	}
-	if held := a.Usage()[account.Pieces]; last.Err() != nil || held > limit/16 {
-		t.Errorf("the pipes hold %d bytes, and the newest has %v", held, last.Err())
 	}
 }

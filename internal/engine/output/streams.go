@@ -1,7 +1,7 @@
 // Package output holds the output of durable tasks on its way from workers to the store and to
 // readers. It has a lock of its own, which may be taken under the dispatcher's.
 //
-//	s := output.New(holder, output.Options{})
+//	s := output.New(holder, account, output.Options{})
 //	go s.Run(ctx)
 //	s.Append(from, items)              // for a worker
 //	if w := s.Take(changes); w != nil { // for each write of the holder
@@ -26,6 +26,7 @@ import (
 	"time"
 
 	"reparto/internal/core/task"
+	"reparto/internal/engine/account"
 )
 
 // Holder is the dispatcher, as far as output needs it.
@@ -90,6 +91,7 @@ type Stats struct {
 type Streams struct {
 	holder  Holder
 	opt     Options
+	pipes   *Pipes
 	busy    chan struct{} // wakes tick: there is a writer
 	polled  chan struct{} // wakes poll: there is a follower
 	unknown chan struct{} // wakes index: unindexed is not empty
@@ -124,9 +126,10 @@ type stream struct {
 	readers map[*Reader]struct{}
 }
 
-// New returns Streams without output. The caller must call Run.
-func New(h Holder, o Options) *Streams {
+// New returns Streams without output. The caller must call Run. Their Pipes count in a, which may be nil.
+func New(h Holder, a *account.Account, o Options) *Streams {
 	return &Streams{
+		pipes:  NewPipes(a),
 		holder: h, opt: o.WithDefaults(), tasks: map[string]*stream{}, writing: map[*stream]struct{}{},
 		busy: make(chan struct{}, 1), polled: make(chan struct{}, 1), unknown: make(chan struct{}, 1), reads: make(chan struct{}, maxReads),
 		urgent: make(chan struct{}, 1), newlyFollowed: make(chan struct{}, 1), hurried: map[string]time.Time{},

@@ -1,7 +1,7 @@
 package output
 
 // Transit holds the items of an attempt that runs here for another balancer, until that one has stored
-// them. Its methods must not be called concurrently.
+// them, or passed them to its caller. Its methods must not be called concurrently.
 type Transit struct {
 	s           *Streams
 	worker      Acker
@@ -10,6 +10,8 @@ type Transit struct {
 	bytes       int    // their stored size
 	sent, had   int    // how many of them were sent: since the last Rewind, and ever
 	last, acked uint64
+	memory      int              // of the items
+	pieces      *piecesInTransit // nil unless the task is a call that streams
 }
 
 // NewTransit returns a Transit whose items count towards Options.MaxMemory. The caller must close it.
@@ -18,6 +20,14 @@ func (s *Streams) NewTransit() *Transit { return &Transit{s: s} }
 // Add is like Streams.Append.
 func (t *Transit) Add(worker Acker, token uint64, items []Item) {
 	t.worker, t.token = worker, token
+	t.Shed()
+	t.append(items)
+	if t.pieces != nil {
+		t.pieces.added(t.memory)
+	}
+}
+
+func (t *Transit) append(items []Item) {
 	t.s.mu.Lock()
 	defer t.s.mu.Unlock()
 	repeated := false
@@ -26,16 +36,35 @@ func (t *Transit) Add(worker Acker, token uint64, items []Item) {
 			repeated = true
 			continue
 		}
-		t.last, it = it.Number, t.s.admit(it, t.bytes)
+		t.last, it = it.Number, t.admit(it)
 		if n := len(t.items); n > t.had && it.Kind == Mark && t.items[n-1].Kind == Mark {
 			t.items[n-1] = it
 			continue
 		}
 		t.items, t.bytes = append(t.items, it), t.bytes+it.storedBytes()
-		t.s.stats.Bytes += it.memoryBytes()
+		t.count(it.memoryBytes())
 	}
 	if repeated && t.acked > 0 {
-		worker.AckOutput(token, t.acked)
+		t.worker.AckOutput(t.token, t.acked)
+	}
+}
+
+// admit is like Streams.admit.
+func (t *Transit) admit(it Item) Item {
+	if t.pieces == nil {
+		return t.s.admit(it, t.bytes)
+	}
+	if t.bytes > maxUnwritten {
+		return Item{Position: it.Position}
+	}
+	return it
+}
+
+// count adds to the memory of the items. The caller holds t.s.mu.
+func (t *Transit) count(bytes int) {
+	t.memory += bytes
+	if t.pieces == nil {
+		t.s.stats.Bytes += bytes
 	}
 }
 
@@ -69,7 +98,10 @@ func (t *Transit) free(n int) {
 		t.bytes -= t.items[i].storedBytes()
 	}
 	t.s.mu.Lock()
-	t.s.stats.Bytes -= MemoryBytes(t.items[:n])
+	t.count(-MemoryBytes(t.items[:n]))
 	t.s.mu.Unlock()
 	t.items, t.sent, t.had = append([]Item(nil), t.items[n:]...), max(t.sent-n, 0), max(t.had-n, 0)
+	if t.pieces != nil {
+		t.pieces.moved(t.memory)
+	}
 }

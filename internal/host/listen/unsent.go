@@ -27,13 +27,18 @@ func (l unsentListener) Accept() (net.Conn, error) {
 
 // SetUnsentLimit is LimitUnsent for one connection, which may be wrapped. With 0 bytes, the system's default applies.
 func SetUnsentLimit(c net.Conn, bytes int) {
+	control(c, func(fd uintptr) { limitUnsent(fd, bytes) })
+}
+
+// control calls f with the descriptor of a connection, unless that has none or is closed.
+func control(c net.Conn, f func(fd uintptr)) {
 	socket, isSocket := Socket(c).(syscall.Conn)
 	if !isSocket {
 		return
 	}
 	raw, err := socket.SyscallConn()
 	if err == nil {
-		_ = raw.Control(func(fd uintptr) { limitUnsent(fd, bytes) }) // the connection also works without the limit
+		_ = raw.Control(f) // fails if the connection is closed
 	}
 }
 

@@ -194,15 +194,13 @@ func (f *findings) checkOutlastsCuts(s *story, source *attempt) {
 	if !f.judges(cutCostsNothing, drained || !f.history.calm(during, worse)) {
 		return
 	}
-	broken := []reason.Reason{reason.WorkerLost, reason.StreamBroken}
-	if f.plan.MaxOutputMemory > 0 && f.plan.Link { // a peer drops what does not fit
-		broken = broken[:1]
-	}
-	if f.plan.MaxMemory >= roomForStreams {
+	broken := []reason.Reason{reason.WorkerLost, reason.SendBlocked}
+	hasRoom := f.plan.MaxMemory >= roomForStreams
+	if hasRoom {
 		broken = append(broken, reason.SlowConsumer)
 	}
-	if s.stream.stall < 45*time.Second {
-		broken = append(broken, reason.SendBlocked)
+	if hasRoom || !f.plan.Link { // a peer drops what does not fit
+		broken = append(broken, reason.StreamBroken)
 	}
 	if slices.Contains(broken, reason.Reason(s.refusal)) {
 		f.report(wholeStream, []*story{s}, "the stream has ended with %v", s.stream.err)

@@ -49,8 +49,8 @@ func (c *Client) Stream(ctx context.Context, t Task) *Stream {
 }
 
 // Pieces submits the task, and yields the data of each Emit of its handler, once and in order. The caller may keep a
-// piece. Leaving the loop cancels the task. A slow loop slows the handler, and no other call; the balancer ends a call
-// whose client takes nothing for a minute.
+// piece. Leaving the loop cancels the task. A slow loop slows the handler, and no other call. The call's Timeout
+// also limits the loop.
 //
 // The answer is whole only if the loop ends without an error. An error is the loop's last item, and is one of those
 // of Submit. Its reason is STREAM_BROKEN if pieces are missing or the connection broke after the first one.

@@ -89,7 +89,7 @@ class _Streaming(_Base):
 
         The task is submitted when the loop begins. Each piece comes once and in order, and the
         answer is whole only if the loop ends without an error. Leaving the loop cancels the task.
-        A slow loop slows only its handler; after a minute without progress, the call ends.
+        A slow loop slows only its handler, until the call's timeout ends it.
 
         Until the first piece, the task is retried and submitted again as by `submit`. After it,
         the task never starts again, even if it is `idempotent`.

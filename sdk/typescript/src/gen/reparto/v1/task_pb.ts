@@ -4278,9 +4278,10 @@ export const TaskService: GenService<{
    * ends with DATA_LOSS · STREAM_BROKEN. Don't submit a task again once a piece has come.
    *
    * A client that cancels the call cancels the task. One that reads slowly slows its own handler.
-   * If it takes nothing for a minute, the stream ends with ABORTED · SEND_BLOCKED. If unread pieces
-   * fill a quarter of the balancer's memory, the streams that have stalled for longest end with
-   * RESOURCE_EXHAUSTED · SLOW_CONSUMER.
+   * If it stops reading, the time limit ends the call. While the callers of a function are far behind,
+   * a new call gets RESOURCE_EXHAUSTED · STREAM_LIMIT. If unread pieces fill their memory all the same,
+   * the balancer slows the workers. Only if that frees none, the streams that have stalled for longest
+   * end with RESOURCE_EXHAUSTED · SLOW_CONSUMER.
    *
    * The time limit is as for Submit. `task_id`, `linger` and `payload_ref` are refused, since
    * nobody could join the call, and so is a function whose limits make the balancer store its

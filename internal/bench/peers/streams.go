@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"time"
 )
@@ -18,7 +19,9 @@ const (
 // front is what stands between callers and the source of answers.
 type front struct {
 	streamURL, replyURL string
-	pids                []string // of the processes that only pass answers on
+	// fileURL gives fileBytes by GET. It is empty for a front that does not lead to an HTTP server.
+	fileURL string
+	pids    []string // of the processes that only pass answers on
 }
 
 // frontStarter starts a front with its source.
@@ -30,20 +33,23 @@ const (
 	haproxyName = "HAProxy"
 	handlerName = "Reparto, a handler of the SDK"
 	forwardName = "Reparto, `--forward`"
+	keptName    = "Reparto, `--forward-keep-alive`"
 )
 
 const manyStreams = 200
 
 func streamsRow(streams int, front string) string { return fmt.Sprint(streams, " | ", front) }
 
-var fronts = []struct {
+type namedFront struct {
 	name  string
 	start frontStarter
-}{
+}
+
+var fronts = []namedFront{
 	{noFrontName, noFront},
 	{haproxyName, haproxyFront},
 	{handlerName, handlerFront},
-	{forwardName, forwardFront},
+	{forwardName, forwardFront()},
 }
 
 var (
@@ -55,6 +61,10 @@ var (
 	replyTime = column{"one at a time, p50", duration}
 	replyRate = column{"32 at a time, a second", count}
 	replyCost = column{"processor time for a request", duration}
+
+	manyRate     = column{"256 at a time", count}
+	downloadRate = column{"a download, MB a second", count}
+	uploadRate   = column{"uploads of 3 MB, MB a second", count}
 )
 
 // streamsTable compares answers that come piece by piece.
@@ -72,13 +82,21 @@ func streamsTable(z scale) table {
 	return t
 }
 
-// requestsTable compares small requests whose answers come at once.
+// requestsTable compares requests whose answers come at once.
 func requestsTable(z scale) table {
-	t := table{name: "requests", head: "in front", columns: []column{replyTime, replyRate, replyCost}, headline: requestsHeadline}
-	measure := func(ctx context.Context, f front) (cells, error) {
-		return measureReplies(ctx, f, z.time(2*time.Second))
+	t := table{
+		name: "requests", head: "in front", headline: requestsHeadline,
+		columns: []column{replyTime, replyRate, replyCost, manyRate, downloadRate, uploadRate},
 	}
-	for _, f := range fronts {
+	measure := func(ctx context.Context, f front) (cells, error) {
+		window := z.time(2 * time.Second)
+		measured, err := measureReplies(ctx, f, window)
+		if err == nil && f.fileURL != "" {
+			err = measureBodies(ctx, f, window, measured)
+		}
+		return measured, err
+	}
+	for _, f := range append(slices.Clone(fronts), namedFront{keptName, forwardFront("--forward-keep-alive")}) {
 		t.rows = append(t.rows, frontRow(f.name, f.start, measure))
 	}
 	return t
@@ -99,7 +117,9 @@ func frontRow(name string, start frontStarter, measure func(context.Context, fro
 
 // frontAt returns a front with the paths of runHTTPSource.
 func frontAt(url string, pids ...string) front {
-	return front{streamURL: url + "/" + streamFunction, replyURL: url + "/" + replyFunction, pids: pids}
+	return front{
+		streamURL: url + "/" + streamFunction, replyURL: url + "/" + replyFunction, fileURL: url + filePath, pids: pids,
+	}
 }
 
 func (s *stage) serverPID() string { return strconv.Itoa(s.server.cmd.Process.Pid) }
@@ -163,19 +183,22 @@ func handlerFront(ctx context.Context, s *stage) (front, error) {
 	}, err
 }
 
-func forwardFront(ctx context.Context, s *stage) (front, error) {
-	source, err := s.httpSource()
-	if err != nil {
-		return front{}, err
+func forwardFront(flags ...string) frontStarter {
+	return func(ctx context.Context, s *stage) (front, error) {
+		source, err := s.httpSource()
+		if err != nil {
+			return front{}, err
+		}
+		rpc, web, err := s.webBalancer(ctx)
+		if err != nil {
+			return front{}, err
+		}
+		args := append([]string{"--balancer", rpc, "--slots", "512", "--forward", "source=http://" + source}, flags...)
+		forwarder, err := spawn(s.dir, nil, cached("worker"), args...)
+		if err != nil {
+			return front{}, err
+		}
+		s.onEnd(forwarder.end)
+		return frontAt("http://"+web+"/http/source", s.serverPID(), strconv.Itoa(forwarder.cmd.Process.Pid)), nil
 	}
-	rpc, web, err := s.webBalancer(ctx)
-	if err != nil {
-		return front{}, err
-	}
-	forwarder, err := spawn(s.dir, nil, cached("worker"), "--balancer", rpc, "--slots", "512", "--forward", "source=http://"+source)
-	if err != nil {
-		return front{}, err
-	}
-	s.onEnd(forwarder.end)
-	return frontAt("http://"+web+"/http/source", s.serverPID(), strconv.Itoa(forwarder.cmd.Process.Pid)), nil
 }

@@ -22,7 +22,11 @@ type webCaller struct{ *http.Client }
 func newWebCaller() webCaller { return webCaller{&http.Client{Transport: &http.Transport{}}} }
 
 func (c webCaller) post(ctx context.Context, url string, read func(io.Reader) error) error {
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, url, bytes.NewReader(smallReply))
+	return c.do(ctx, http.MethodPost, url, smallReply, read)
+}
+
+func (c webCaller) do(ctx context.Context, method, url string, body []byte, read func(io.Reader) error) error {
+	req, err := http.NewRequestWithContext(ctx, method, url, bytes.NewReader(body))
 	if err != nil {
 		return err
 	}
@@ -130,7 +134,7 @@ func measureStreams(ctx context.Context, f front, callers, answers int) (cells, 
 	}, nil
 }
 
-// measureReplies makes small requests for a window: first one at a time, and then 32.
+// measureReplies makes small requests for a window: first one at a time, then 32, and then 256.
 func measureReplies(ctx context.Context, f front, window time.Duration) (cells, error) {
 	alone, err := requestFor(ctx, f.replyURL, 1, window)
 	if err != nil {
@@ -141,10 +145,14 @@ func measureReplies(ctx context.Context, f front, window time.Duration) (cells, 
 	if err != nil {
 		return nil, err
 	}
-	requests := float64(len(together))
+	used, requests := runTime(f.pids)-before, float64(len(together))
+	many, err := requestFor(ctx, f.replyURL, 256, window)
+	if err != nil {
+		return nil, err
+	}
 	return cells{
 		replyTime.title: percentile(alone, 50), replyRate.title: requests / window.Seconds(),
-		replyCost.title: (runTime(f.pids) - before) / requests,
+		replyCost.title: used / requests, manyRate.title: float64(len(many)) / window.Seconds(),
 	}, nil
 }
 

@@ -51,6 +51,7 @@ func sourceRoutes() http.Handler {
 			return http.NewResponseController(w).Flush()
 		})
 	})
+	routes.HandleFunc(filePath, serveFile)
 	return routes
 }
 

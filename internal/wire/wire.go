@@ -46,12 +46,12 @@ func (c Codec) Marshal(v any) (mem.BufferSlice, error) {
 	if raw, ok := v.(*Raw); ok {
 		return mem.BufferSlice{mem.SliceBuffer(*raw)}, nil
 	}
-	w := writer{share: c.Share}
+	w := writer{share: c.Share && !hasSaves(v)}
 	size := w.hintOf(v)
 	if w.useLibrary {
 		return marshalByLibrary(v)
 	}
-	if c.Share && size > minShared {
+	if w.share && size > minShared {
 		size -= sharedOf(v)
 	}
 	if mem.IsBelowBufferPoolingThreshold(size) {
@@ -71,8 +71,15 @@ func (c Codec) Marshal(v any) (mem.BufferSlice, error) {
 	return w.buffers(mem.NewBuffer(buf, &frames)), nil
 }
 
+// hasSaves reports whether a message has values that a handler may reuse once its attempt has ended.
+func hasSaves(v any) bool {
+	frame, isOfWorker := v.(*pb.WorkRequest)
+	return isOfWorker && len(frame.GetSaves()) > 0
+}
+
 // sharedOf returns how many bytes of a message are sent without copying them. It looks
-// only at the messages that the balancer sends: the SDKs do not set Share.
+// only at the messages of the balancer and of workers: a client does not set Share, since its
+// caller may reuse a payload when it has given up waiting.
 func sharedOf(v any) (n int) {
 	add := func(payload []byte) {
 		if isShared(payload) {
@@ -87,6 +94,15 @@ func sharedOf(v any) (n int) {
 	case *pb.WorkResponse:
 		for _, t := range m.AssignTasks {
 			add(t.Payload)
+		}
+	case *pb.WorkRequest:
+		for _, r := range m.TaskResults {
+			add(r.Result)
+		}
+		for _, o := range m.Output {
+			for _, item := range o.Items {
+				add(item.GetData())
+			}
 		}
 	}
 	return n

@@ -14,6 +14,9 @@ import (
 // for each caller that does not read, which no account counts.
 const maxUnsent = 64 << 10
 
+// largeWrite is how much of a forwarded body is written at once. A write costs far more than copying a piece.
+const largeWrite = 128 << 10
+
 type connKey struct{}
 
 // ConnContext is for http.Server.ConnContext. It lets a Border limit what the kernel holds of a streamed answer.
@@ -35,6 +38,9 @@ func (w *response) streamOptions(r *http.Request) api.StreamOptions {
 	o := api.StreamOptions{Interrupt: w.interrupt, SetDeadline: w.bePatientUntil}
 	if r.Pattern == forwardRoute { // its timeout is long by default, and a server has few slots
 		o.IdleLimit, o.Delivered = w.limit, func() uint64 { return listen.Delivered(w.socket.conn) }
+		if w.socket.conn != nil { // otherwise only the end of a write shows that its caller reads
+			o.BatchBytes = largeWrite
+		}
 	}
 	return o
 }

@@ -2,7 +2,6 @@ package forwarder
 
 import (
 	"context"
-	"errors"
 	"net"
 	"net/http"
 	"time"
@@ -44,21 +43,5 @@ func (s *Server) dial(ctx context.Context, network, address string) (net.Conn, e
 	if err != nil {
 		return nil, err
 	}
-	return serverConn{conn}, nil
-}
-
-// serverConn is a connection whose reader alone reports that the server has closed it.
-//
-// A server may refuse an upload with 401 or 413, and close the connection with the body unread. The answer has then
-// arrived, but http.Transport would return the error of the next write if that came first.
-type serverConn struct {
-	net.Conn
-}
-
-func (c serverConn) Write(data []byte) (int, error) {
-	n, err := c.Conn.Write(data)
-	if errors.Is(err, net.ErrClosed) { // by the transport
-		return n, err
-	}
-	return len(data), nil
+	return &serverConn{Conn: conn}, nil
 }

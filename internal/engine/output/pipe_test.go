@@ -51,7 +51,7 @@ func open(t *testing.T, all *Pipes, function string) *Pipe {
 
 func takeAll(p *Pipe) (pieces [][]byte) {
 	for more := true; more; more = p.Sent() {
-		pieces = append(pieces, p.Next()...)
+		pieces = append(pieces, p.Next(0)...)
 	}
 	return pieces
 }
@@ -66,7 +66,7 @@ func TestPipe_RandomTurnsAndReconnects_PassesEachPieceOnceAndNeverStalls(t *test
 			case turn == 0:
 				p.Add(w, 1, slices.Clone(w.items))
 			case turn < 3:
-				batch := p.Next()
+				batch := p.Next(0)
 				if size := len(bytes.Join(batch, nil)); size > MaxItem {
 					t.Fatalf("seed %d: a batch has %d bytes", seed, size)
 				}
@@ -114,7 +114,7 @@ func TestPipe_SmallPieces_AreAcknowledgedTogether(t *testing.T) {
 		t.Errorf("after %d acknowledgements the worker holds %d items", w.acks, len(w.items))
 	}
 	reconnected := &pipedWorker{items: slices.Clone(unacknowledged)}
-	if p.Add(reconnected, 1, unacknowledged); len(reconnected.items) != 0 || len(p.Next()) != 0 {
+	if p.Add(reconnected, 1, unacknowledged); len(reconnected.items) != 0 || len(p.Next(0)) != 0 {
 		t.Errorf("a worker that has missed the acknowledgement still holds %d items", len(reconnected.items))
 	}
 }
@@ -148,7 +148,7 @@ func TestPipe_NextAttempt_NumbersItsItemsAnew(t *testing.T) {
 	p, first, second := open(t, NewPipes(nil), "f"), &pipedWorker{}, &pipedWorker{}
 	first.emit(p, Log, []byte("a"))
 	first.emit(p, Log, []byte("b"))
-	p.Next()
+	p.Next(0)
 	p.Add(second, 2, []Item{{Position: Position{Number: 1}, Kind: Data, Body: []byte("piece")}})
 	p.Sent() // of the first attempt's lines
 	p.End(2, 1)

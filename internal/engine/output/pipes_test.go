@@ -89,7 +89,7 @@ func TestPipes_WorkerIsHeldForTheLimit_BreakOnlyCallersThatTookNothing(t *testin
 		all := NewPipes(a)
 		pipes, began := fillUntilHeld(t, all), time.Now()
 		time.AfterFunc(time.Second, func() {
-			pipes[0].Next()
+			pipes[0].Next(0)
 			pipes[0].Sent()
 		})
 		all.AwaitRoom(t.Context())
@@ -111,7 +111,7 @@ func TestPipes_WorkersDoNotWait_StayWithinTheOverdraft(t *testing.T) {
 		stalled := openMany(t, all, 100)
 		for _, p := range stalled {
 			reader.fill(reading)
-			reading.Next()
+			reading.Next(0)
 			reading.Sent()
 			new(pipedWorker).fill(p)
 			if held := a.Usage()[account.Pieces]; held > most+testLimit/overdraftShare {
@@ -146,5 +146,23 @@ func TestPieceTransit_MemoryIsNeeded_BreaksOnlyACallThatMissesItems(t *testing.T
 		if atOwner.Add(w, 1, transit.Unsent()); !woken || MemoryBytes(transit.Unsent()) > 1000 || isBroken(atOwner) == isDelivered {
 			t.Errorf("delivered %t: woken %t, %d items, %v", isDelivered, woken, len(transit.Unsent()), atOwner.Err())
 		}
+	}
+}
+
+func TestNext_LargeBatch_CountsAndNeedsPlentifulMemory(t *testing.T) {
+	const batch = 128 << 10
+	all := NewPipes(limitedAccount())
+	p := open(t, all, "f")
+	new(pipedWorker).fill(p)
+	before := all.bytes
+	if size := len(slices.Concat(p.Next(batch)...)); size <= batch/2 || size > batch || all.bytes != before+batch {
+		t.Errorf("a batch has %d bytes, and counts as %d", size, all.bytes-before)
+	}
+	if p.Sent(); all.bytes >= before {
+		t.Errorf("the pipes hold %d bytes after the batch, and %d before", all.bytes, before)
+	}
+	fillUntilHeld(t, all)
+	if size := len(slices.Concat(p.Next(batch)...)); size > MaxItem {
+		t.Errorf("with full pipes, a batch has %d bytes", size)
 	}
 }

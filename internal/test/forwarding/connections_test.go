@@ -3,10 +3,12 @@ package forwarding
 import (
 	"context"
 	"io"
+	"math/rand/v2"
 	"net"
 	"net/http"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -67,4 +69,41 @@ func TestServer_AtAUnixSocket_GetsRequests(t *testing.T) {
 	b := startBalancer(t, server.Options{})
 	b.startWorker(b.conn, "unix:"+socket+":/v1", worker.Options{}).WaitFor(t, "registered")
 	b.do("POST", "/http/llm/a", "body").want(t, 200, "POST /v1/a body.")
+}
+
+func TestAnswer_HeadOfASmallBodyThatIsLate_ArrivesFirst(t *testing.T) {
+	for _, keeps := range []bool{false, true} {
+		b := startBalancer(t, server.Options{})
+		b.keepsConnections = keeps
+		wasRead := make(chan struct{})
+		b.serve(func(w http.ResponseWriter, r *http.Request) {
+			w.Header().Set("Content-Length", "3")
+			say(w, "")
+			await(r, wasRead)
+			say(w, "one")
+		})
+		for range 3 {
+			resp := b.begin("/http/llm/", "")
+			wasRead <- struct{}{}
+			read(resp, nil).want(t, 200, "one")
+		}
+	}
+}
+
+func TestAnswer_LargeAndDistinct_ArrivesUnchanged(t *testing.T) {
+	body := make([]byte, 5<<20+1)
+	_, _ = rand.NewChaCha8([32]byte{}).Read(body)
+	eachProtocol(t, func(t *testing.T, b *balancer) {
+		b.serve(func(w http.ResponseWriter, r *http.Request) {
+			if r.URL.RawQuery == "length" {
+				w.Header().Set("Content-Length", strconv.Itoa(len(body)))
+			}
+			_, _ = w.Write(body)
+		})
+		for _, query := range []string{"", "length"} {
+			if got := b.do("GET", "/http/llm/?"+query, ""); got.err != nil || got.body != string(body) {
+				t.Errorf("with %q, %d bytes have arrived that differ: %v", query, len(got.body), got.err)
+			}
+		}
+	})
 }

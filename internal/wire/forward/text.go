@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"net/http"
+	"strings"
 	"unicode"
 )
 
@@ -13,6 +14,9 @@ import (
 func toText(h http.Header) http.Header {
 	for _, values := range h {
 		for i, value := range values {
+			if isPrintableASCII(value) {
+				continue
+			}
 			characters := make([]rune, len(value))
 			for j := range len(value) {
 				characters[j] = rune(value[j])
@@ -23,12 +27,19 @@ func toText(h http.Header) http.Header {
 	return h
 }
 
+func isPrintableASCII(s string) bool {
+	return !strings.ContainsFunc(s, func(c rune) bool { return c < ' ' || c > '~' })
+}
+
 var errValue = errors.New("the value of a header has a control character, or one above U+00FF")
 
 // fromText reverses toText.
 func fromText(h http.Header) (http.Header, error) {
 	for _, values := range h {
 		for i, value := range values {
+			if isPrintableASCII(value) {
+				continue
+			}
 			octets := make([]byte, 0, len(value))
 			for _, c := range value {
 				isControl := c < ' ' && c != '\t' || c == unicode.MaxASCII

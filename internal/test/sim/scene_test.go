@@ -137,7 +137,13 @@ func (s *scene) sleeper(id string) worker.Handler {
 // workerWith is worker with other handlers.
 func (s *scene) workerWith(at *member, id string, handlers worker.Handlers) *life {
 	s.Helper()
-	l, registered := s.newLife(), make(chan struct{})
+	return s.workerIn(s.newLife(), at, id, handlers)
+}
+
+// workerIn is workerWith for a given life.
+func (s *scene) workerIn(l *life, at *member, id string, handlers worker.Handlers) *life {
+	s.Helper()
+	registered := make(chan struct{})
 	once := sync.OnceFunc(func() { close(registered) })
 	conn := testkit.Dial(s, at.address, append(worker.DialOptions(nil), grpc.WithContextDialer(l.host.Dial))...)
 	s.launch(l, func() error {

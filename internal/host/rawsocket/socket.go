@@ -18,7 +18,7 @@ package rawsocket
 import "net"
 
 // MaxWrite is the largest write, in bytes, that bypasses the scheduler. MaxRead is the
-// most that one read returns. They are also the sizes of gRPC's write and read buffers.
+// most that one read returns. They are also the least sizes of gRPC's write and read buffers.
 const (
 	MaxWrite = 64 << 10
 	MaxRead  = 64 << 10

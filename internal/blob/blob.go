@@ -66,7 +66,7 @@ type Object struct {
 type Info struct {
 	Key     string
 	Size    int64
-	SHA256  [32]byte  // set by Stat only
+	SHA256  [32]byte  // set by Stat only; may be zero for an object of Put
 	Created time.Time // by the clock of the store
 }
 
@@ -122,6 +122,9 @@ type Store interface {
 	// not joined yet. It may be repeated. The error is ErrNotFound or ErrIncomplete if bytes
 	// are missing, and ErrDamaged if the store has another content.
 	Complete(ctx context.Context, o Object, id string) error
+	// Put stores a content of unknown size under a new key, as it arrives and with less than 10 MiB of
+	// memory. The result has no Parts. If content or the store fails, Put deletes what it has written.
+	Put(ctx context.Context, key string, content io.Reader) (Object, error)
 	// Download returns a GET request, which supports ranges and expires after ttl. It does not
 	// ask the store, so the object may be missing.
 	Download(ctx context.Context, key string, ttl time.Duration) (Request, error)

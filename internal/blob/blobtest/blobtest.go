@@ -35,6 +35,8 @@ var Cases = []Case{
 	{"Object_Uploaded_IsThereUntilDeleted", life},
 	{"Upload_OtherBytesThanAnnounced_AreRefused", refused},
 	{"Upload_InParts_ContinuesWhereItStopped", parts},
+	{"Put_UnknownSize_IsThereOrLeavesNothing", func(t T, s blob.Store) { put(t, s, 13<<20, 6<<20, 10, 0) }},
+	{"Put_InParts_IsThereOrLeavesNothing", func(t T, s blob.Store) { put(t, s, blob.PartSize, blob.PartSize+3) }},
 	{"List_AfterAKey_YieldsTheRestInOrder", func(t T, s blob.Store) { list(t, s, "") }},
 	{"Request_ExpiredOrChanged_IsRefused", expired},
 	{"Key_OutsideOfTheStore_IsRefused", keys},

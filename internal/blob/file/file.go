@@ -160,7 +160,7 @@ func (s *Store) explain(err error) error {
 	switch {
 	case err == nil:
 		return nil
-	case full(err):
+	case full(err), errors.Is(err, errNoRoom):
 		do = "the disk is full: free space, or move the directory to a larger disk"
 	case errors.Is(err, fs.ErrPermission):
 		do = "give the balancer's user the right to write there"

@@ -20,6 +20,14 @@ import (
 // balancer's store may be on the same disk.
 const reserve = 512 << 20
 
+var errNoRoom = errors.New("too little space is left")
+
+// hasRoom reports whether so many more bytes leave the reserve free.
+func (s *Store) hasRoom(bytes int64) bool {
+	u, err := vfs.Default.GetDiskUsage(s.dir)
+	return err != nil || u.AvailBytes >= uint64(bytes)+min(reserve, u.TotalBytes/20)
+}
+
 // ServeHTTP serves the requests that Upload and Download return. The path of the request must
 // be the key alone: use http.StripPrefix.
 func (s *Store) ServeHTTP(w http.ResponseWriter, r *http.Request) {
@@ -49,7 +57,7 @@ func (s *Store) put(w http.ResponseWriter, r *http.Request, g grant, c idleLimit
 		http.Error(w, fmt.Sprintf("the body must have a Content-Length of %d", g.size), http.StatusBadRequest)
 		return
 	}
-	if u, err := vfs.Default.GetDiskUsage(s.dir); err == nil && u.AvailBytes < uint64(g.size)+min(reserve, u.TotalBytes/20) {
+	if !s.hasRoom(g.size) {
 		http.Error(w, "the disk of the blob store is full", http.StatusInsufficientStorage)
 		return
 	}
@@ -71,19 +79,9 @@ func (s *Store) put(w http.ResponseWriter, r *http.Request, g grant, c idleLimit
 // match, so a file with that name is always complete.
 func (s *Store) receive(body io.Reader, g grant) error {
 	name := partName(g.whole, g.part)
-	content := blob.Verify(body, blob.Object{Size: g.size, SHA256: g.digest})
-	var temporary string
-	for range 10 { // a concurrent Delete may remove the directories above, which are empty
-		err := s.root.MkdirAll(path.Dir(name), 0o700)
-		if err == nil {
-			temporary, err = s.write(path.Dir(name), content)
-		}
-		if err == nil {
-			break
-		}
-		if !errors.Is(err, fs.ErrNotExist) {
-			return err
-		}
+	temporary, err := s.writeIn(path.Dir(name), blob.Verify(body, blob.Object{Size: g.size, SHA256: g.digest}))
+	if err != nil {
+		return err
 	}
 	if err := s.root.Rename(temporary, name); err != nil {
 		_ = s.root.Remove(temporary)
@@ -93,6 +91,19 @@ func (s *Store) receive(body io.Reader, g grant) error {
 		return s.sync(path.Dir(name))
 	}
 	return s.finish(g.whole)
+}
+
+// writeIn is like write, and first creates the directory.
+func (s *Store) writeIn(dir string, content io.Reader) (name string, err error) {
+	for range 10 { // a concurrent Delete may remove the directories above, which are empty
+		if err = s.root.MkdirAll(dir, 0o700); err == nil {
+			name, err = s.write(dir, content)
+		}
+		if !errors.Is(err, fs.ErrNotExist) {
+			break
+		}
+	}
+	return name, err
 }
 
 // get sends an object, or the ranges of it that were asked for.

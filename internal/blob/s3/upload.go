@@ -24,7 +24,11 @@ import (
 // S3 itself only has a digest of the digests of its parts.
 const digestKey = "sha256"
 
-// Headers with that digest, and with the one that S3 checks.
+// unknownDigest is kept with an object that Put has sent in parts, since S3 takes the metadata before the content.
+// Only the receiver checks the digest of such an object.
+var unknownDigest [32]byte
+
+// Headers with the digest of the whole content, and with the one that S3 checks.
 const (
 	digestHeader   = "X-Amz-Meta-Sha256"
 	checksumHeader = "X-Amz-Checksum-Sha256"
@@ -131,7 +135,7 @@ func (s *Store) Complete(ctx context.Context, o blob.Object, id string) error {
 	switch i, err := s.Stat(ctx, o.Key); {
 	case err != nil:
 		return err
-	case i.Size != o.Size || i.SHA256 != o.SHA256:
+	case i.Size != o.Size || i.SHA256 != o.SHA256 && i.SHA256 != unknownDigest:
 		return blob.ErrDamaged
 	}
 	return nil

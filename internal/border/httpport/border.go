@@ -25,7 +25,7 @@ type Options struct {
 	// MaxBodies limits the bytes of all request bodies that are being received. Default:
 	// 256 MiB.
 	MaxBodies int
-	// BodyLimit is how long a request's body may take to arrive. Default: 1 minute.
+	// BodyLimit is how long each 16 KiB of a request's body may take to arrive. Default: 1 minute.
 	BodyLimit time.Duration
 	// WriteLimit is how long a client may take to read a response, or an event. Default: 1
 	// minute.

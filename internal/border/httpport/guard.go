@@ -28,7 +28,7 @@ import (
 // loopback address, a name without a dot. Prometheus may use any name there.
 func (b *Border) Protect(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.Body != http.NoBody { // one that has not ended by then ends its connection, or its HTTP/2 stream
+		if r.Body != http.NoBody { // unless body.Read extends it, this ends its connection, or its HTTP/2 stream
 			_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(b.o.BodyLimit))
 		}
 		if err := b.check(r); err != nil {

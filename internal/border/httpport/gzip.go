@@ -32,7 +32,7 @@ func (e *expander) Reset(from io.Reader) error { return e.gzip.Reset(from) }
 func (e *expander) Read(p []byte) (int, error) {
 	n, err := e.gzip.Read(p)
 	e.read += int64(n)
-	switch full := e.all.add(n, e.read); {
+	switch full := e.all.add(int64(n), e.read); {
 	case e.read > e.most:
 		return 0, toConnect(api.NewRefusal(codes.ResourceExhausted, reason.PayloadTooLarge,
 			fmt.Sprintf("the message expands to more than %d bytes, which is the limit: %s", e.most, raiseMaxMessage)))

@@ -31,10 +31,15 @@ func (b *Border) streamFunction(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	defer caller.Leave()
-	if req.Payload, err = b.readPayload(w, r); err != nil {
+	if err := refuseEncoding(r); err != nil {
 		return err
 	}
 	s := newEvents(w, "")
+	endPayload, err := b.readStreamedPayload(ctx, s.w, r, req)
+	if err != nil {
+		return err
+	}
+	defer endPayload()
 	options := s.w.streamOptions(r)
 	options.HasStatus = true
 	var outcome *pb.SubmitResponse

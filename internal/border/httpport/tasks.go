@@ -89,9 +89,12 @@ func (b *Border) runDurable(w http.ResponseWriter, r *http.Request, t *pb.Enqueu
 		t.TaskId, t.FreshId = uuid.Must(uuid.NewV7()).String(), true
 	}
 	var now *pb.Task
-	resp, err := doWithBody[*pb.RunTaskResponse](b, w, r, pb.TaskService_RunTask_FullMethodName, &pb.RunTaskRequest{
-		Task: t, Wait: durationpb.New(max(wait, time.Millisecond)), // 0 would be the default
-	}, func(body []byte) { t.Payload = body })
+	req := &pb.RunTaskRequest{Task: t, Wait: durationpb.New(max(wait, time.Millisecond))} // 0 would be the default
+	target := api.UploadTarget{Function: t.Function, TaskID: t.TaskId, IsJob: true}
+	call := payloadCall{pb.TaskService_RunTask_FullMethodName, req, target}
+	resp, err := doWithPayload[*pb.RunTaskResponse](b, w, r, call, func(payload []byte, ref string) {
+		t.Payload, t.PayloadRef = payload, ref
+	})
 	if err == nil {
 		now = resp.GetTask()
 	} else if first := api.FrameError(err).GetMetadata()["first_task_id"]; first != "" && unnamed {

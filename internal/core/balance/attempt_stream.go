@@ -1,6 +1,7 @@
 package balance
 
 import (
+	"fmt"
 	"time"
 
 	"reparto/internal/core/task"
@@ -60,10 +61,31 @@ func lostInStream(worker string) *task.Failure {
 	}
 }
 
-// requeueUndelivered is for a task that waits for its worker, whose assignment has never arrived there.
+const (
+	// slowPayload is the size from which a payload may delay the heartbeats behind it for so long that its worker ends
+	// the connection, in bytes. Smaller ones are not blamed for a link that breaks.
+	slowPayload = 64 << 10
+	// maxBrokenLinks is how often such a payload is sent in vain. Each time, it also delays its worker's other tasks.
+	maxBrokenLinks = 2
+)
+
+// requeueUndelivered is for a task that waits for its worker, whose assignment has never arrived there. It fails the
+// task instead if its payload seems to be the cause.
 func (s *State) requeueUndelivered(now time.Time, e *entry, p *pastAttempt) {
 	e.awaitedAttempt, p.lost = 0, false
-	s.requeueNotBegun(now, e)
+	size := len(e.task.Payload)
+	if size >= slowPayload {
+		e.history.brokenLinks++
+	}
+	if e.history.brokenLinks < maxBrokenLinks {
+		s.requeueNotBegun(now, e)
+		return
+	}
+	f := &task.Failure{Reason: task.ReasonWorkerLost, Message: fmt.Sprintf(
+		"a worker's connection broke twice while it received the payload of %d bytes, last that of %s; the call has not "+
+			"run. A payload must arrive within two heartbeats: use a faster link, a longer heartbeat, or the blob store",
+		size, p.worker)}
+	s.finish(now, e, task.Outcome{State: task.Failed, Attempt: p.attempt, WorkerID: p.worker, Failure: f}, task.CancelSuperseded)
 }
 
 // requeueNotBegun returns a task to its place after an attempt that had no effect.

@@ -64,7 +64,8 @@ type attemptHistory struct {
 	suspicion
 	restored restoredAttempt
 
-	notBegun int32 // how many of the attempts are known to have had no effect; see requeueNotBegun
+	notBegun    int32 // how many of the attempts are known to have had no effect; see requeueNotBegun
+	brokenLinks int32 // how many of these were lost on their way with a large payload; see requeueUndelivered
 
 	stopped string       // why a foreign task was asked to stop
 	mark    *task.Orphan // of the running attempt of a submitted task, if it is stored; see markRunning

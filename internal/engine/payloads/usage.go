@@ -64,6 +64,18 @@ func (u *usage) remove(owner string, size int64) {
 	u.since[owner] -= size // the sum is right even if a search has begun since add
 }
 
+// refund undoes add for bytes that have been deleted, as far as they still count as new.
+func (u *usage) refund(owner string, size int64) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	for _, counts := range []map[string]int64{u.since, u.before} {
+		if part := min(size, counts[owner]); part > 0 {
+			counts[owner] -= part
+			size -= part
+		}
+	}
+}
+
 // begin returns the time before which a listing counts: newer objects are counted already.
 func (u *usage) begin() time.Time {
 	u.mu.Lock()

@@ -406,7 +406,7 @@ const (
 	// INVALID_ARGUMENT: the body is not the JSON of the request, or has an unknown field.
 	// At any port: a list of the message has far too many entries.
 	Body Reason = "BODY"
-	// DEADLINE_EXCEEDED: the body did not arrive in time.
+	// DEADLINE_EXCEEDED: the body has stalled.
 	BodyTimeout Reason = "BODY_TIMEOUT"
 	// PERMISSION_DENIED: the request names a host that may belong to another web site.
 	HostNotAllowed Reason = "HOST_NOT_ALLOWED"

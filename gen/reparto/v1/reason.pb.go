@@ -431,7 +431,7 @@ const (
 	// INVALID_ARGUMENT: the body is not the JSON of the request, or has an unknown field.
 	// At any port: a list of the message has far too many entries.
 	Reason_BODY Reason = 221
-	// DEADLINE_EXCEEDED: the body did not arrive in time.
+	// DEADLINE_EXCEEDED: the body has stalled.
 	Reason_BODY_TIMEOUT Reason = 222
 	// PERMISSION_DENIED: the request names a host that may belong to another web site.
 	Reason_HOST_NOT_ALLOWED Reason = 223

@@ -6,6 +6,7 @@ import (
 	"crypto/sha256"
 	"errors"
 	"io"
+	"sync"
 
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
@@ -16,13 +17,16 @@ import (
 // putPartSize is the size of the parts that Put sends, each from memory. S3 takes 10,000 parts of at least 5 MiB.
 const putPartSize = 6 << 20
 
+// partBuffers holds the memory of earlier parts. Growing a new buffer takes three times its size.
+var partBuffers = sync.Pool{New: func() any { return new(bytes.Buffer) }}
+
 // Put implements blob.Store.
 func (s *Store) Put(ctx context.Context, key string, content io.Reader) (blob.Object, error) {
 	if err := blob.CheckKey(key); err != nil {
 		return blob.Object{}, err
 	}
 	digest := sha256.New()
-	p := &putting{s: s, key: key, content: io.TeeReader(content, digest)}
+	p := &putting{s: s, key: key, content: io.TeeReader(content, digest), part: partBuffers.Get().(*bytes.Buffer)}
 	err := p.readPart()
 	if err == nil && p.part.Len() == putPartSize {
 		err = p.sendParts(ctx)
@@ -34,6 +38,9 @@ func (s *Store) Put(ctx context.Context, key string, content io.Reader) (blob.Ob
 	if o.Size < putPartSize {
 		err = p.sendWhole(ctx, o)
 	}
+	if err == nil { // a request that has failed may still read it
+		partBuffers.Put(p.part)
+	}
 	return o, err
 }
 
@@ -42,8 +49,8 @@ type putting struct {
 	s       *Store
 	key     string
 	content io.Reader
-	part    bytes.Buffer // grows as bytes arrive
-	size    int64        // of all that was read
+	part    *bytes.Buffer // grows as bytes arrive
+	size    int64         // of all that was read
 }
 
 // readPart replaces the part with the next one, which is empty after the end of the content.

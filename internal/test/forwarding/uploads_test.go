@@ -63,7 +63,7 @@ func noise(size int64) io.Reader { return io.LimitReader(rand.NewChaCha8([32]byt
 func summary(r io.Reader) string {
 	digest := sha256.New()
 	n, err := io.Copy(digest, r)
-	return fmt.Sprintf("%d %x %v", n, digest.Sum(nil), err)
+	return fmt.Sprintf("%d %x whole=%t", n, digest.Sum(nil), err == nil)
 }
 
 // post sends a body with this Content-Length, or with -1 in chunks.

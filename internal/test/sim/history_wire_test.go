@@ -3,6 +3,7 @@ package sim
 import (
 	"context"
 	"slices"
+	"strings"
 	"sync"
 
 	"google.golang.org/grpc"
@@ -193,7 +194,7 @@ func (h *history) delivered(a *pb.AssignTask, worker string, d delivery) {
 	d.at, d.seed = h.now(), string(a.GetKeySeed())
 	key := attemptKey{a.GetTaskId(), worker, int(a.GetAttempt())}
 	h.deliveries[key], h.tokens[a.GetToken()] = d, key
-	if s := h.byID[string(a.GetPayload())]; s != nil && s.stream != nil { // the balancer has chosen its ID
+	if s := h.byID[strings.TrimSpace(string(a.GetPayload()))]; s != nil && s.stream != nil { // the balancer has chosen its ID
 		h.byID[a.GetTaskId()] = s
 	}
 	s := h.byID[a.GetTaskId()]

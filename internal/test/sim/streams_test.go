@@ -52,6 +52,10 @@ func (b *batch) newStream() *story {
 	if d.chance(20) { // more than the windows hold
 		s.script.Items, s.script.ItemSize = 40, 16_000
 	}
+	takesLarge := b.w.plan.MaxPayload == 0 && b.w.plan.MaxMemory >= roomForStreams
+	if takesLarge && s.script.Items == 1 { // so large that it counts if it is lost on its way
+		s.task.Payload = fmt.Appendf(nil, "%-65536s", s.id)
+	}
 	switch d.IntN(6) {
 	case 0:
 		s.stream.pause = d.between(0, 200*time.Millisecond)

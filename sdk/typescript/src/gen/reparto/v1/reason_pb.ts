@@ -1429,7 +1429,7 @@ export enum Reason {
   BODY = 221,
 
   /**
-   * DEADLINE_EXCEEDED: the body did not arrive in time.
+   * DEADLINE_EXCEEDED: the body has stalled.
    *
    * @generated from enum value: BODY_TIMEOUT = 222;
    */

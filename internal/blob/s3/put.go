@@ -6,7 +6,6 @@ import (
 	"crypto/sha256"
 	"errors"
 	"io"
-	"sync"
 
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
@@ -17,8 +16,8 @@ import (
 // putPartSize is the size of the parts that Put sends, each from memory. S3 takes 10,000 parts of at least 5 MiB.
 const putPartSize = 6 << 20
 
-// partBuffers holds the memory of earlier parts. Growing a new buffer takes three times its size.
-var partBuffers = sync.Pool{New: func() any { return new(bytes.Buffer) }}
+// growAfter is how much of the content must have arrived before Put takes the memory for a whole part.
+const growAfter = 256 << 10
 
 // Put implements blob.Store.
 func (s *Store) Put(ctx context.Context, key string, content io.Reader) (blob.Object, error) {
@@ -26,7 +25,7 @@ func (s *Store) Put(ctx context.Context, key string, content io.Reader) (blob.Ob
 		return blob.Object{}, err
 	}
 	digest := sha256.New()
-	p := &putting{s: s, key: key, content: io.TeeReader(content, digest), part: partBuffers.Get().(*bytes.Buffer)}
+	p := &putting{s: s, key: key, content: io.TeeReader(content, digest)}
 	err := p.readPart()
 	if err == nil && p.part.Len() == putPartSize {
 		err = p.sendParts(ctx)
@@ -38,9 +37,6 @@ func (s *Store) Put(ctx context.Context, key string, content io.Reader) (blob.Ob
 	if o.Size < putPartSize {
 		err = p.sendWhole(ctx, o)
 	}
-	if err == nil { // a request that has failed may still read it
-		partBuffers.Put(p.part)
-	}
 	return o, err
 }
 
@@ -49,15 +45,19 @@ type putting struct {
 	s       *Store
 	key     string
 	content io.Reader
-	part    *bytes.Buffer // grows as bytes arrive
-	size    int64         // of all that was read
+	part    bytes.Buffer
+	size    int64 // of all that was read
 }
 
 // readPart replaces the part with the next one, which is empty after the end of the content.
 func (p *putting) readPart() error {
 	p.part.Reset()
-	n, err := p.part.ReadFrom(io.LimitReader(p.content, putPartSize))
-	p.size += n
+	n, err := p.part.ReadFrom(io.LimitReader(p.content, growAfter))
+	if err == nil && n == growAfter {
+		p.part.Grow(putPartSize - growAfter + bytes.MinRead)
+		_, err = p.part.ReadFrom(io.LimitReader(p.content, putPartSize-growAfter))
+	}
+	p.size += int64(p.part.Len())
 	return err
 }
 

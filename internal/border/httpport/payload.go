@@ -15,7 +15,7 @@ import (
 
 // The advice for a payload that is too large, without and with a blob store.
 const (
-	useBlobs     = "for uploads, start the balancer with --blobs"
+	useBlobs     = "start the balancer with --blobs, or raise its --max-payload"
 	raiseBlobMax = "raise the balancer's --blob-max"
 )
 

@@ -54,7 +54,7 @@ func (q *quotaReader) Read(p []byte) (int, error) {
 		n, err = 0, tooMuch(q.limit)
 	}
 	q.read += int64(n)
-	if err != io.EOF && q.err == nil {
+	if !errors.Is(err, io.EOF) && q.err == nil {
 		q.err = err
 	}
 	return n, err

@@ -94,6 +94,7 @@ var forApplication = strings.NewReplacer(
 	"raise its --heartbeat", program,
 	"raise the balancer's --max-retention", program,
 	"raise its --max-payload; with --blobs it accepts more", "pass a reference, or "+program,
+	"start the balancer with --blobs, or raise its --max-payload", program,
 	"start the balancer with --blobs", program,
 	"start it with --blobs", "only the program reparto-balancer can have one",
 	"check the blob store and --blobs", "run these tasks with the program reparto-balancer",

@@ -5,19 +5,20 @@ receiver reads it according to an annotation, which `annotations` turns into `sh
 """
 
 import functools
-import json
 from collections.abc import Callable
 from typing import Any
 
 from .annotations import constraints_of, shape_of, unwrap
+from .shapes import Shape, keys_of
 from .write import encode, encode_result
 
 __all__ = [
-    "cached_reader",
+    "cached_shape",
     "constraints_of",
     "decoder",
     "encode",
     "encode_result",
+    "keys_of",
     "reader",
     "unwrap",
 ]
@@ -29,19 +30,19 @@ def reader(annotation: Any) -> Callable[[Any], Any]:
     return lambda value: read(value, None)
 
 
-def cached_reader(annotation: Any) -> Callable[[Any], Any]:
+def cached_shape(annotation: Any) -> Shape:
     try:
-        return _cached_reader(annotation, repr(annotation))
+        return _cached_shape(annotation, repr(annotation))
     except TypeError:  # it may have no hash
-        return reader(annotation)
+        return shape_of(annotation)
 
 
 @functools.lru_cache(maxsize=1024)
-def _cached_reader(annotation: Any, spelling: str) -> Callable[[Any], Any]:
-    return reader(annotation)
+def _cached_shape(annotation: Any, spelling: str) -> Shape:
+    return shape_of(annotation)
 
 
 def decoder(annotation: Any) -> Callable[[bytes], Any]:
     """Like `reader`, for JSON that is not parsed. No bytes mean null."""
-    read = shape_of(annotation).read
-    return lambda data: read(json.loads(data or b"null"), None)
+    decode = shape_of(annotation).decode
+    return lambda data: decode(data or b"null")

@@ -13,6 +13,8 @@ from . import models
 Excuse = Callable[[type, str], bool]
 
 _COLLECTIONS = list, tuple, deque, abc.Set
+# Between values of exactly these classes, == is as strict as `differences`.
+_SCALARS = frozenset([type(None), int, float, str])
 
 
 def difference(a: Any, b: Any, excuse: Excuse | None = None) -> str | None:
@@ -23,8 +25,12 @@ def difference(a: Any, b: Any, excuse: Excuse | None = None) -> str | None:
 def differences(
     a: Any, b: Any, excuse: Excuse | None = None, path: str = ""
 ) -> Iterator[tuple[str, Any, Any]]:
-    """Yield the path and the two values of each difference, also within containers that differ."""
-    if a is b:
+    """Yield the path and the two values of each difference, also within containers that differ.
+
+    A model's own == is not enough: it may compare only an ID, and takes the members of two enums
+    for equal if their numbers are.
+    """
+    if _is_same(a, b):
         return
     ours, theirs = _by_name(a), _by_name(b)
     if ours is not None and theirs is not None:
@@ -34,7 +40,9 @@ def differences(
             yield path, a, b
         in_order = len(ours) == len(theirs) and ours.keys() != theirs.keys()
         for key, other in zip(ours, theirs if in_order else ours, strict=True):
-            if other in theirs and not (is_record and excuse and excuse(type(a), key)):
+            if other not in theirs or key is other and _is_same(ours[key], theirs[other]):
+                continue
+            if not (is_record and excuse and excuse(type(a), key)):
                 yield from differences(key, other, excuse, path)
                 yield from differences(ours[key], theirs[other], excuse, f"{path}.{key}")
     elif isinstance(a, _COLLECTIONS) and isinstance(b, _COLLECTIONS) and len(a) == len(b):
@@ -45,6 +53,13 @@ def differences(
                 yield from differences(x, y, excuse, f"{path}[{index}]")
     elif not _equal(a, b):
         yield path, a, b
+
+
+def _is_same(a: Any, b: Any) -> bool:
+    """Report whether two values are identical, or equal scalars or lists of those."""
+    if type(a) is list and type(b) is list:
+        return _SCALARS.issuperset(map(type, a)) and _SCALARS.issuperset(map(type, b)) and a == b
+    return a is b or type(a) in _SCALARS and type(b) in _SCALARS and a == b
 
 
 def related(a: type, b: type) -> bool:

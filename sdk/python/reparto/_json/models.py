@@ -4,6 +4,7 @@ import contextlib
 import functools
 import inspect
 import json
+import sys
 from collections.abc import Callable
 from typing import Any, get_args
 
@@ -20,16 +21,32 @@ is_model: Callable[[Any], bool] = functools.lru_cache(maxsize=1024)(_is_model)
 
 
 def dump(model: Any) -> Any:
+    """Unlike `model_dump_json`, it keeps an infinite float, and obeys a `model_dump` of yours."""
     if hasattr(model, "model_dump"):
         return model.model_dump(mode="json", by_alias=True)
     return json.loads(model.json(by_alias=True))
 
 
-def load(kind: Any, value: object) -> Any:
+@functools.lru_cache(maxsize=1024)
+def has_core(kind: Any) -> bool:
+    """Report whether a model is of Pydantic 2, and its `model_dump` returns only JSON's classes."""
+    dump = getattr(kind, "model_dump", None)
+    return hasattr(kind, "__pydantic_core_schema__") and not _is_the_programs(dump)
+
+
+def json_of(kind: Any, value: object) -> bytes:
+    """Write JSON's own classes with the library that a model uses itself."""
+    if has_core(kind):
+        return bytes(sys.modules["pydantic_core"].to_json(value))
+    return json.dumps(value).encode()
+
+
+def load(kind: Any, data: bytes) -> Any:
     parse = getattr(kind, "model_validate_json", None) or kind.parse_raw
     outline = outline_of(kind)
     if outline.reads_what_it_writes:
-        return parse(json.dumps(value))
+        return parse(data.decode("utf-8-sig"))
+    value = json.loads(data)
     convert = functools.partial(readable, outline, value)
     try:
         return _load_converted(parse, outline, value, convert)
@@ -177,6 +194,12 @@ def values(model: Any) -> dict[str, Any]:
     """Return the values of a model's fields, including extra ones."""
     if not hasattr(model, "model_dump"):
         return dict(model)
-    kind = type(model)
-    extra = {k: v for k, v in (model.model_extra or {}).items() if k not in computed(kind)}
-    return {name: getattr(model, name) for name in kind.model_fields} | extra
+    found = {name: getattr(model, name) for name in _field_names(type(model))}
+    if extra := model.model_extra:
+        found |= {key: item for key, item in extra.items() if key not in computed(type(model))}
+    return found
+
+
+@functools.lru_cache(maxsize=1024)
+def _field_names(kind: Any) -> tuple[str, ...]:
+    return tuple(kind.model_fields)

@@ -67,6 +67,10 @@ class Shape(abc.ABC):
     def read(self, value: Any, fit: Fit | None) -> Any:
         """Convert parsed JSON, or raise Mismatch. `fit` is None outside a union."""
 
+    def decode(self, data: bytes) -> Any:
+        """Like `read`, for JSON that is not parsed."""
+        return self.read(json.loads(data), None)
+
 
 class Anything(Shape):
     def read(self, value: Any, fit: Fit | None) -> Any:
@@ -314,18 +318,28 @@ class Model(Extensible):
     fields: dict[str, Any]
 
     def read(self, value: Any, fit: Fit | None) -> Any:
+        return self.decode(_build(models.json_of, self.kind, value), fit)
+
+    def decode(self, data: bytes, fit: Fit | None = None) -> Any:
         try:
-            result = models.load(self.kind, value)
+            result = models.load(self.kind, data)
         except (ValueError, TypeError) as error:
+            keys_of(data)  # raises the error of json, as other shapes do, if the data is no JSON
             raise Mismatch(str(error), redacted=self._redact(error)) from None
-        if isinstance(value, dict) and not value.keys() <= self.fields.keys():
-            known = any(_subclasses(self.kind, set(value)))
-            if known and not value.keys() <= models.dump(result).keys():
-                if (extended := self.read_subclass(value, fit)) is not None:
-                    return extended
+        if self._has_keys_of_subclass(data, result):
+            if (extended := self.read_subclass(json.loads(data), fit)) is not None:
+                return extended
         if fit:
-            fit.loss += _loss(value, models.dump(result))
+            fit.loss += _loss(json.loads(data), models.dump(result))
         return result
+
+    def _has_keys_of_subclass(self, data: bytes, result: Any) -> bool:
+        """Report whether `result` has lost keys of the JSON that a subclass would keep."""
+        if not self.kind.__subclasses__():
+            return False
+        keys = set(keys_of(data))
+        is_known = not keys <= self.fields.keys() and any(_subclasses(self.kind, keys))
+        return is_known and not keys <= models.dump(result).keys()
 
     def _redact(self, error: Exception) -> str:
         """Describe Pydantic's first finding. Its location may have the keys of a mapping."""
@@ -337,6 +351,13 @@ class Model(Extensible):
         known = {*self.fields, *missing}
         path = "".join(f".{part}" if part in known else ".*" for part in first["loc"])
         return f"{path}: {first['type']}"
+
+
+def keys_of(data: bytes) -> list[str]:
+    """Return the keys of a JSON object, also repeated ones. Any other value has none."""
+    # Converting the floats would take most of the time.
+    value = json.loads(data, object_pairs_hook=tuple, parse_float=len)
+    return [key for key, _ in value] if isinstance(value, tuple) else []
 
 
 def _loss(sent: Any, kept: Any) -> int:

@@ -57,6 +57,10 @@ class Union(Shape):
             fit.loss += found[1]
         return found[0]
 
+    def decode(self, data: bytes) -> Any:
+        is_only_choice = len(self.members) == 1 and data.strip() != b"null"
+        return self.members[0].decode(data) if is_only_choice else super().decode(data)
+
     def warn(self) -> None:
         """Log the members whose values will all be refused, or taken by a catch-all."""
         for a, b in itertools.combinations(self.members, 2):

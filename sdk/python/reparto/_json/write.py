@@ -2,10 +2,13 @@
 
 import dataclasses
 import enum
+import functools
+import itertools
 import json
 import math
 import re
 from collections import abc, deque
+from collections.abc import Callable
 from decimal import Decimal
 from typing import Any
 
@@ -14,10 +17,13 @@ from . import models
 from .compare import clash, difference, differences, related
 from .model_input import with_quoted_strings
 from .outlines import outline_of
+from .spelling import respelled
 from .texts import text_of
 
 # The end of a key that json may have made from a number, a bool or None.
 _CONVERTED_KEY = re.compile(r'":(?:(?<=\d":)|(?<="true":)|(?<="false":)|(?<="null":))')
+# Stands for a model. It is half of a surrogate pair, so no value that UTF-8 can encode has it.
+_GAP = "\ud800"
 
 
 class Lossy(ValueError):
@@ -26,13 +32,14 @@ class Lossy(ValueError):
 
 def encode(value: object) -> bytes:
     """Raise TypeError or ValueError for a value that JSON would not preserve."""
+    encoder = _Encoder(_write_whole)
     try:
-        text = _encoder.encode(value)
+        text = encoder.encode(value)
         if not _CONVERTED_KEY.search(text):
-            return text.encode()
+            return encoder.with_models(text)
     except TypeError:
-        pass  # it may be about a key, for which json does not call _simplify
-    return _encoder.encode(plain(value)).encode()
+        pass  # it may be about a key, for which json does not call `default`
+    return _Encoder(_write_whole).bytes_of(plain(value, keeps_models=True))
 
 
 def encode_result(value: object) -> bytes:
@@ -41,18 +48,47 @@ def encode_result(value: object) -> bytes:
         return encode(value)
     except Lossy as error:
         warn_once(f"a result is sent although {error}")
-        return _lossy_encoder.encode(value).encode()
+        return _Encoder(_write).bytes_of(value)
 
 
-def plain(value: Any) -> Any:
+class _Encoder(json.JSONEncoder):
+    """Writes one value. Each model writes itself, and its JSON then replaces a `_GAP`."""
+
+    def __init__(self, write_model: Callable[[Any], bytes]) -> None:
+        super().__init__(separators=(",", ":"), ensure_ascii=False, allow_nan=False)
+        self._write_model = write_model
+        self._models: list[bytes] = []
+
+    def default(self, value: Any) -> object:
+        if not models.is_model(type(value)):
+            return _simplify(value)
+        self._models.append(self._write_model(value))
+        return _GAP
+
+    def bytes_of(self, value: object) -> bytes:
+        return self.with_models(self.encode(value))
+
+    def with_models(self, text: str) -> bytes:
+        if not self._models:
+            return text.encode()
+        # If the value itself has such a string, one stays in the last part, and fails to encode.
+        parts = [part.encode() for part in text.split(f'"{_GAP}"', len(self._models))]
+        pairs = zip(parts, [*self._models, b""], strict=True)
+        return respelled(b"".join(itertools.chain.from_iterable(pairs)))
+
+
+def plain(value: Any, *, keeps_models: bool = False) -> Any:
     """Convert a value to the classes that json writes itself, with strings as keys."""
     if value is None or isinstance(value, (str, int, float)):
         return value
     if isinstance(value, (list, tuple)):
-        return [plain(item) for item in value]
+        return [plain(item, keeps_models=keeps_models) for item in value]
     if isinstance(value, dict):
-        return {key: plain(item) for key, item in _with_text_keys(value).items()}
-    return plain(_simplify(value))
+        pairs = _with_text_keys(value).items()
+        return {key: plain(item, keeps_models=keeps_models) for key, item in pairs}
+    if models.is_model(type(value)):
+        return value if keeps_models else json.loads(_write_whole(value))
+    return plain(_simplify(value), keeps_models=keeps_models)
 
 
 def same_json(a: object, b: object) -> bool:
@@ -67,7 +103,7 @@ def key_of(key: object) -> str:
     simple = plain(key)
     if isinstance(simple, (list, dict)):
         raise TypeError(f"can't encode the key {quote(key)} as JSON: use a list of pairs")
-    return simple if isinstance(simple, str) else _encoder.encode(simple)
+    return simple if isinstance(simple, str) else json.dumps(simple, allow_nan=False)
 
 
 def _with_text_keys(mapping: abc.Mapping[Any, Any]) -> dict[str, Any]:
@@ -81,8 +117,6 @@ def _with_text_keys(mapping: abc.Mapping[Any, Any]) -> dict[str, Any]:
 
 def _simplify(value: Any) -> object:
     kind = type(value)
-    if models.is_model(kind):
-        return _dump_whole(value)
     if dataclasses.is_dataclass(kind):
         return {field.name: getattr(value, field.name) for field in dataclasses.fields(kind)}
     if isinstance(value, enum.Enum):
@@ -96,37 +130,35 @@ def _simplify(value: Any) -> object:
     raise TypeError(f"can't encode {kind.__name__} as JSON: convert it, or use a Codec")
 
 
-def _simplify_with_loss(value: Any) -> object:
-    return _dump(value) if models.is_model(type(value)) else _simplify(value)
-
-
-def _dump(model: Any) -> object:
+def _write(model: Any) -> bytes:
     """Return what the model writes, unless the strings in its `Json` fields need quotes."""
     kind: Any = type(model)
     dumped, outline = models.dump(model), outline_of(kind)
+    write = functools.partial(models.json_of, kind) if models.has_core(kind) else encode
+    data = write(dumped)
     if not outline.has_json:
-        return dumped
-    quoted = with_quoted_strings(outline, dumped)
-    is_better = quoted != dumped and _count_changes(model, quoted) < _count_changes(model, dumped)
-    return quoted if is_better else dumped
+        return data
+    quoted = write(with_quoted_strings(outline, dumped))
+    is_better = quoted != data and _count_changes(model, quoted) < _count_changes(model, data)
+    return quoted if is_better else data
 
 
-def _count_changes(model: Any, dumped: object) -> float:
+def _count_changes(model: Any, data: bytes) -> float:
     try:
-        return len(list(differences(model, models.load(type(model), dumped))))
+        return len(list(differences(model, models.load(type(model), data))))
     except Exception:  # a validator may raise anything
         return math.inf
 
 
-def _dump_whole(model: Any) -> object:
+def _write_whole(model: Any) -> bytes:
     """Refuse a model that masks or rounds a field by accident: only its sender can notice that."""
-    kind, dumped = type(model), _dump(model)
-    if not models.fields(kind):
-        return dumped
+    kind, data = type(model), _write(model)
+    if not models.declared(kind):
+        return data
     try:
-        copy = models.load(kind, dumped)
+        copy = models.load(kind, data)
     except Exception:  # a validator may raise anything
-        return dumped  # it is for another class; a receiver with this one reports the error
+        return data  # it is for another class; a receiver with this one reports the error
     encoded = models.encoded_types(kind)
     changes = [
         (f"{kind.__name__}{shorten(path, 200)}", sent, read)
@@ -134,8 +166,8 @@ def _dump_whole(model: Any) -> object:
         if not isinstance(sent, encoded) and (_is_lost(sent, read) or not same_json(sent, read))
     ]
     if not changes or _is_normal_form(copy, model):
-        return dumped
-    stable = _dump(copy) == dumped
+        return data
+    stable = json.loads(_write(copy)) == json.loads(data)
     for place, sent, read in changes:
         if _is_lost(sent, read) or not stable and _is_misread(sent, read):
             raise Lossy(
@@ -144,7 +176,7 @@ def _dump_whole(model: Any) -> object:
             )
     field = re.match(r"[^.[]*\.?[^.[]*", changes[0][0])
     warn_once(f"{field and field[0]} changes if the receiver reads it with the same class")
-    return dumped
+    return data
 
 
 def _is_lost(sent: Any, read: Any) -> bool:
@@ -169,8 +201,3 @@ def _is_normal_form(copy: Any, model: Any) -> bool:
     except Exception:
         return False
     return all(difference(form, copy, models.has_own_form) is None for form in forms)
-
-
-_FORMAT: dict[str, Any] = {"separators": (",", ":"), "ensure_ascii": False, "allow_nan": False}
-_encoder = json.JSONEncoder(default=_simplify, **_FORMAT)
-_lossy_encoder = json.JSONEncoder(default=_simplify_with_loss, **_FORMAT)

@@ -65,6 +65,8 @@ def _mapped(value: Any, change: Callable[[datetime], datetime]) -> Any:
             for key, item in changed:
                 value[key] = item
     elif isinstance(value, _COLLECTIONS):
+        if _LEAVES.issuperset(map(type, value)):
+            return value
         items = [_mapped(item, change) for item in value]
         if any(new is not old for new, old in zip(items, value, strict=True)):
             return getattr(kind, "_make", kind)(items)

@@ -27,6 +27,28 @@ def resolve(future: asyncio.Future[T], value: T) -> None:
         future.set_result(value)
 
 
+class Mailbox:
+    """Like `post`, but wakes the loop only once for all calls that are due. Any thread may post."""
+
+    def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
+        self._loop = loop
+        self._due: deque[tuple[Callable[..., object], tuple[object, ...]]] = deque()
+        self._is_posted = False  # the loop will run what is due
+
+    def post(self, callback: Callable[..., object], *args: object) -> None:
+        """`callback` must not raise an exception."""
+        self._due.append((callback, args))
+        if not self._is_posted:
+            self._is_posted = True
+            post(self._loop, self._run_due)
+
+    def _run_due(self) -> None:
+        self._is_posted = False
+        while self._due:
+            callback, args = self._due.popleft()
+            callback(*args)
+
+
 class Threads:
     """A pool with as many threads as there have been concurrent calls, up to `most`.
 
@@ -40,8 +62,6 @@ class Threads:
         self._calls: queue.SimpleQueue[tuple[Callable[[], Any], Done] | None] = queue.SimpleQueue()
         self._started = 0
         self._busy = 0
-        self._finished: deque[tuple[Done, Any, BaseException | None]] = deque()
-        self._posted = False  # the loop will collect what has finished
 
     async def run(self, function: Callable[..., T], *args: object) -> T:
         """Call `function` with the caller's context variables. Cancelling does not stop it."""
@@ -60,7 +80,7 @@ class Threads:
     def submit(self, call: Callable[[], object], done: Done) -> None:
         """Queue a call. The running loop then calls `done`, together with others that are due."""
         if not self._busy:
-            self._loop = asyncio.get_running_loop()
+            self._mailbox = Mailbox(asyncio.get_running_loop())
         if self._busy >= self._started and self._started < self._most:
             name = f"reparto-{self._name}-{self._started}"
             threading.Thread(target=self._work, name=name, daemon=True).start()
@@ -74,22 +94,19 @@ class Threads:
             self._calls.put(None)
         self._started = 0
 
-    def _collect(self) -> None:
-        self._posted = False
-        while self._finished:
-            done, result, error = self._finished.popleft()
-            self._busy -= 1
-            done(result, error)
+    def _finish(self, done: Done, result: Any, error: BaseException | None) -> None:
+        self._busy -= 1
+        done(result, error)
 
     def _work(self) -> None:
         while item := self._calls.get():
             try:
-                self._finished.append((item[1], item[0](), None))
+                result = item[0]()
             except BaseException as error:
-                self._finished.append((item[1], None, error))
-            if not self._posted:
-                self._posted = True
-                post(self._loop, self._collect)
+                self._mailbox.post(self._finish, item[1], None, error)
+            else:
+                self._mailbox.post(self._finish, item[1], result, None)
+                del result
             del item  # an idle thread keeps no payload in memory
 
 

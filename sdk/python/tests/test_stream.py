@@ -16,7 +16,6 @@ from conftest import PATIENCE, echo, refuse, until
 
 from reparto import Client, Context, NoVerdict, Retry, SyncClient, TaskFailed, Worker, testing
 from reparto._client import stream_calls
-from reparto._transport import following
 from reparto.v1 import task_pb2 as pb
 
 
@@ -285,5 +284,5 @@ async def test_silent_balancer_ends_the_call(fake: Any, monkeypatch: Any) -> Non
         answer = client.stream("f", idempotent=True)
         with pytest.raises(NoVerdict) as raised:
             async for _ in answer:
-                monkeypatch.setattr(following, "SILENCE", 0.01)
+                monkeypatch.setattr(stream_calls, "SILENCE", 0.01)
         assert raised.value.reason == "STREAM_BROKEN"

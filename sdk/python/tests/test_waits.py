@@ -55,7 +55,7 @@ async def test_broken_watch_is_opened_again(balancer, proxy, worker):
     proxy.target = balancer.address
     async with Client(proxy.address) as client:
         wait = asyncio.create_task(client.run("echo", "x"))
-        await until(lambda: any(watch.heard_at for watch in watches_of(client)._open))
+        await until(lambda: any(watch.has_response for watch in watches_of(client)._open))
         proxy.cut()
         async with worker:
             assert await wait == b"x"

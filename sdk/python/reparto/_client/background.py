@@ -7,7 +7,7 @@ import contextlib
 import os
 import threading
 import weakref
-from collections.abc import AsyncIterator, Callable, Coroutine, Generator
+from collections.abc import Callable, Coroutine, Generator
 from concurrent.futures import Future
 from typing import Any, NamedTuple, TypeVar
 
@@ -17,10 +17,9 @@ from .._transport import forks as _forks
 from .._transport import green as _green
 from .._transport import status as _status
 from .base import _Base
+from .transport import Pages
 
 T = TypeVar("T")
-
-_END: Any = object()
 
 
 class _Place(NamedTuple):
@@ -60,14 +59,14 @@ class Background:
             post(loop, loop.stop)
             thread.join()
 
-    def iterate(self, items: AsyncIterator[T]) -> Generator[T, None, None]:
-        """Yield the items. If the caller leaves early, the loop closes `items` as garbage."""
+    def iterate(self, pages: Pages[T]) -> Generator[T, None, None]:
+        """Yield the items. If the caller leaves early, the loop closes `pages` as garbage."""
 
-        async def step() -> T:
-            return await anext(items, _END)
+        async def step() -> list[T] | None:
+            return await anext(pages, None)
 
-        while (item := self.block(step)) is not _END:
-            yield item
+        while (page := self.block(step)) is not None:
+            yield from page
 
     def block(self, call: Callable[[], Coroutine[Any, Any, T]]) -> T:
         return outcome_of(self.start(call))

@@ -5,7 +5,6 @@ import math
 import os
 import threading
 import time
-from collections.abc import AsyncGenerator
 from typing import Any, TypeVar
 
 from google.protobuf.message import Message
@@ -32,6 +31,7 @@ from .storing import Storing
 from .stream_calls import StreamCalls
 from .stream_reading import Deliver
 from .submit import EXPIRY_GRACE, Call, Submitter
+from .transport import Pages
 from .waits import Waits
 
 M = TypeVar("M", bound=Message)
@@ -161,7 +161,7 @@ class Connection:
     async def call(self, method: str, request: Message, response: type[M]) -> M:
         return await self.unary.call(method, request, response)
 
-    def stream(self, method: str, request: Message, response: type[M]) -> AsyncGenerator[M, None]:
+    def stream(self, method: str, request: Message, response: type[M]) -> Pages[M]:
         return _following.responses(self.unary, method, request, response)
 
     async def _attach(

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import codecs
 import contextlib
-from collections.abc import AsyncGenerator, Iterable
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 from typing import Any, Literal, TypeVar
 
@@ -13,7 +13,7 @@ from .._codecs import Codec
 from .._text import quote
 from ..v1 import task_pb2 as pb
 from .info import Progress
-from .transport import Transport
+from .transport import Pages, Transport
 
 T = TypeVar("T")
 
@@ -83,33 +83,44 @@ def request_for(id: str, after: str, kinds: Iterable[str], follow: bool) -> pb.R
     return request
 
 
-async def read(
-    transport: Transport, request: pb.ReadOutputRequest
-) -> AsyncGenerator[OutputItem, None]:
-    gap = _Gap()  # before the next item
-    begun: dict[str, bytes] = {}  # by step: the bytes of a character that its next data ends
+async def read(transport: Transport, request: pb.ReadOutputRequest) -> Pages[OutputItem]:
+    reader = _Reader(request)
     stream = transport.stream("TaskService/ReadOutput", request, pb.ReadOutputResponse)
     async with contextlib.aclosing(stream):
-        async for response in stream:
-            if gap.step and response.restarted_step not in ("", gap.step):
-                yield gap.marker(request.after)
-                gap = _Gap()
-            request.after = response.position or request.after
-            gap.add(response)
-            if response.restarted or response.skipped:
-                begun.clear()
-            if response.restarted_step:
-                begun.pop(response.restarted_step, None)
-            for item in response.items:
-                if kind := item.WhichOneof("content"):  # a newer balancer may have other kinds
-                    before = begun.get(item.step, b"")
-                    yield _item(kind, item, gap, before if kind == "data" else b"")
-                    gap = _Gap()
-                    begun[item.step] = unfinished(before + item.data[-3:])
-            if response.HasField("task"):
+        async for responses in stream:
+            if items := [item for response in responses for item in reader.items_of(response)]:
+                yield items
+            if responses[-1].HasField("task"):
                 break
-    if gap != _Gap():
-        yield gap.marker(request.after)
+    if reader.gap != _Gap():
+        yield [reader.gap.marker(request.after)]
+
+
+class _Reader:
+    """Converts responses in their order, and keeps the position in `request`."""
+
+    def __init__(self, request: pb.ReadOutputRequest) -> None:
+        self.gap = _Gap()  # before the next item
+        self._request = request
+        self._begun: dict[str, bytes] = {}  # by step: the part of a character that its data ends in
+
+    def items_of(self, response: pb.ReadOutputResponse) -> Iterator[OutputItem]:
+        request, begun = self._request, self._begun
+        if self.gap.step and response.restarted_step not in ("", self.gap.step):
+            yield self.gap.marker(request.after)
+            self.gap = _Gap()
+        request.after = response.position or request.after
+        self.gap.add(response)
+        if response.restarted or response.skipped:
+            begun.clear()
+        if response.restarted_step:
+            begun.pop(response.restarted_step, None)
+        for item in response.items:
+            if kind := item.WhichOneof("content"):  # a newer balancer may have other kinds
+                before = begun.get(item.step, b"")
+                yield _item(kind, item, self.gap, before if kind == "data" else b"")
+                self.gap = _Gap()
+                begun[item.step] = unfinished(before + item.data[-3:])
 
 
 @dataclass

@@ -25,7 +25,7 @@ from .filters import Order, TaskFilter
 from .info import TaskInfo, info_of, retried_info_of
 from .output_items import OutputItem, OutputKind
 from .reports import BulkResult, Change, Explanation, FailureReasons
-from .transport import pages
+from .transport import Pages, items_of, pages
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack
@@ -244,7 +244,7 @@ class _Queries(_Base):
         return _reports.explanation_of(response)
 
     @_keywords.checked
-    async def output(
+    def output(
         self,
         id: str,
         *,
@@ -265,13 +265,18 @@ class _Queries(_Base):
         Raises:
             NoVerdict: With reason TASK_NOT_FOUND, for example.
         """
+        return items_of(self._output_pages(id, after, kinds, follow))
+
+    async def _output_pages(
+        self, id: str, after: str, kinds: Iterable[str], follow: bool
+    ) -> Pages[OutputItem]:
         request = _output_items.request_for(id, after, kinds, follow)
-        async with contextlib.aclosing(_output_items.read(self._transport(), request)) as items:
-            async for item in items:
-                yield item
+        async with contextlib.aclosing(_output_items.read(self._transport(), request)) as output:
+            async for page in output:
+                yield page
 
     @_keywords.checked
-    async def watch(
+    def watch(
         self, ids: str | Iterable[str] | None = None, *, after: int = 0
     ) -> AsyncGenerator[Change, None]:
         """Yield the changes of enqueued tasks as they happen.
@@ -284,26 +289,32 @@ class _Queries(_Base):
                 have their outcomes. Default: all tasks, from the first step of the loop on.
             after: Without `ids`: the `seq` of the last change that you have handled.
         """
+        return items_of(self._watch_pages(ids, after))
+
+    async def _watch_pages(self, ids: str | Iterable[str] | None, after: int) -> Pages[Change]:
         open_ids = dict.fromkeys([ids] if isinstance(ids, str) else ids or ())
         if ids is not None and not open_ids:
             return
         request = pb.WatchTasksRequest(task_ids=open_ids, all=ids is None, after_seq=after)
         stream = self._transport().stream("TaskService/WatchTasks", request, pb.WatchTasksResponse)
         async with contextlib.aclosing(stream):
-            async for response in stream:
-                request.after_seq = response.seq
-                if not response.HasField("task"):
-                    continue
-                task = info_of(response.task)
-                if ids is not None and task.id not in open_ids:
-                    continue  # a new stream repeats the outcomes
-                yield Change(response.seq, task)
-                if ids is not None and (task.done or not response.task.state):
-                    del open_ids[task.id]
-                    if not open_ids:
-                        return
+            async for responses in stream:
+                request.after_seq = responses[-1].seq
+                changes = []
+                for response in responses:
+                    task = response.task
+                    # A new stream repeats the outcomes.
+                    is_wanted = ids is None or task.task_id in open_ids
+                    if response.HasField("task") and is_wanted:
+                        changes.append(Change(response.seq, info_of(task)))
+                        if changes[-1].task.done or not task.state:
+                            open_ids.pop(task.task_id, None)
+                if changes:
+                    yield changes
+                if ids is not None and not open_ids:
+                    return
 
-    async def list(
+    def list(
         self,
         *,
         order: Order = "id",
@@ -321,6 +332,11 @@ class _Queries(_Base):
             **filter: state, function, key, owner, worker_id, reason, id_prefix, enqueued_from,
                 enqueued_before, metadata, waiting, parent_id, no_parent, manual; see `TaskFilter`.
         """
+        return items_of(self._list_pages(order, limit, previews, filter))
+
+    async def _list_pages(
+        self, order: Order, limit: int | None, previews: bool, filter: TaskFilter
+    ) -> Pages[TaskInfo]:
         if limit is not None and (not isinstance(limit, int) or limit < 0):
             raise ValueError(f"invalid limit {quote(limit)}: give a whole number from 0, or None")
         request, count = _filters.list_request(filter, order, min(limit or _PAGE, _PAGE)), 0
@@ -328,10 +344,11 @@ class _Queries(_Base):
             return
         method, request.previews = "TaskService/ListTasks", previews
         async for page in pages(self._transport, method, request, pb.ListTasksResponse):
-            for task in page.tasks:
-                yield info_of(task)
-                if (count := count + 1) == limit:
-                    return
+            tasks = page.tasks[: None if limit is None else limit - count]
+            yield [info_of(task) for task in tasks]
+            count += len(tasks)
+            if count == limit:
+                return
 
     async def cancel_tasks(
         self, *, dry_run: bool = False, **filter: Unpack[TaskFilter]

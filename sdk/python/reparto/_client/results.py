@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import itertools
 import contextlib
 from collections.abc import AsyncGenerator, Iterable
 from typing import Any, Generic, TypeVar, overload
@@ -13,6 +14,7 @@ from .._text import quote, shorten
 from .._time import Duration, seconds_left
 from .._wait_for import wait_for
 from .base import _Base
+from .transport import Pages, items_of
 
 R = TypeVar("R")
 
@@ -147,7 +149,7 @@ class _Results(_Base):
         ...
 
     @_keywords.checked
-    async def as_completed(
+    def as_completed(
         self, ids: Iterable[str], *, returns: Any = DECLARED, timeout: Duration | None = None
     ) -> AsyncGenerator[Outcome[Any], None]:
         """Yield one `Outcome` for each distinct task, as the tasks finish; see `wait`.
@@ -155,6 +157,11 @@ class _Results(_Base):
         Raises:
             TimeoutError: Some have no outcome after the timeout. They continue.
         """
+        return items_of(self._outcome_pages(ids, returns, timeout))
+
+    async def _outcome_pages(
+        self, ids: Iterable[str], returns: Any, timeout: Duration | None
+    ) -> Pages[Outcome[Any]]:
         limit = None if timeout is None else seconds_left("timeout", timeout)
         kinds = {id: result_type(returns, declared_by(id)) for id in listed(ids)}
         transport, loop = self._transport(), asyncio.get_running_loop()
@@ -169,12 +176,17 @@ class _Results(_Base):
         waits = [loop.create_task(wait(id)) for id in kinds]
         timer = None if limit is None else loop.call_later(limit, finished.put_nowait, None)
         try:
-            for left in range(len(waits), 0, -1):
-                if not (outcome := await finished.get()):
+            left = len(waits)
+            while left:
+                due = [await finished.get()]
+                due += [finished.get_nowait() for _ in range(finished.qsize())]
+                in_time: list[Any] = list(itertools.takewhile(bool, due))
+                yield in_time
+                left -= len(in_time)
+                if left and len(in_time) < len(due):
                     raise TimeoutError(
                         f"{left} of {len(waits)} tasks have no outcome after {limit} s"
                     )
-                yield outcome
         finally:
             if timer:
                 timer.cancel()

@@ -13,7 +13,7 @@ from . import options as _options
 from . import schedule_info as _schedule_info
 from .graphs import Step
 from .schedule_info import Overlap, ScheduleInfo, ScheduleOptions, ScheduleRun, Timing, info_of
-from .transport import Transport, pages
+from .transport import Pages, Transport, items_of, pages
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack
@@ -53,12 +53,14 @@ class Schedules:
         request = pb.GetScheduleRequest(schedule_id=id)
         return info_of((await self._call("GetSchedule", request)).schedule)
 
-    async def list(self) -> AsyncGenerator[ScheduleInfo, None]:
+    def list(self) -> AsyncGenerator[ScheduleInfo, None]:
         """Yield the schedules that you may read, in the order of their IDs."""
+        return items_of(self._list_pages())
+
+    async def _list_pages(self) -> Pages[ScheduleInfo]:
         method, request = "ScheduleService/ListSchedules", pb.ListSchedulesRequest()
         async for page in pages(self._transport, method, request, pb.ListSchedulesResponse):
-            for schedule in page.schedules:
-                yield info_of(schedule)
+            yield [info_of(schedule) for schedule in page.schedules]
 
     @_keywords.checked
     async def delete(self, id: str) -> None:

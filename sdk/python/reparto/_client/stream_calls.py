@@ -8,9 +8,9 @@ from collections.abc import Iterator
 
 from .._errors import Code, NoVerdict
 from .._time import backoff, milliseconds
-from .._transport import following as _following
 from .._transport import status as _status
 from .._transport.channels import HEALTH, HEALTHY_FOR, PATIENCE
+from .._transport.frames import SILENCE, frames
 from .._transport.unary import ANSWER_TIMEOUT, Unary
 from ..v1 import task_pb2 as pb
 from .info import failure_in
@@ -78,16 +78,17 @@ class StreamCalls:
         if deadline != math.inf:
             request.timeout.FromMilliseconds(milliseconds(max(0.001, deadline - time.monotonic())))
         encoded = request.SerializeToString()
-        frames = _following.frames(self._channels, _PATH, encoded, _limits(len(encoded), deadline))
-        async with contextlib.aclosing(frames):
-            async for frame in frames:
-                response = pb.StreamCallResponse.FromString(frame)
-                if response.pieces:
-                    await deliver([piece.data for piece in response.pieces])
-                if response.outcome.HasField("failure"):
-                    raise failure_in(response.outcome)
-                if response.HasField("outcome"):
-                    result: bytes = response.outcome.result
+        stream = frames(self._channels, _PATH, encoded, _limits(len(encoded), deadline))
+        async with contextlib.aclosing(stream):
+            async for arrived in stream:
+                responses = [pb.StreamCallResponse.FromString(frame) for frame in arrived]
+                if pieces := [piece.data for each in responses for piece in each.pieces]:
+                    await deliver(pieces)
+                last = responses[-1]  # nothing follows an outcome
+                if last.outcome.HasField("failure"):
+                    raise failure_in(last.outcome)
+                if last.HasField("outcome"):
+                    result: bytes = last.outcome.result
                     return result
         raise _status.broken("the stream has ended without an outcome")
 
@@ -98,10 +99,10 @@ def _time_to_answer(deadline: float) -> float:
 
 def _limits(sent: int, deadline: float) -> Iterator[float]:
     """Yield how long to wait for each response. The time that the loop takes does not count."""
-    silence = _following.SILENCE + sent / _SLOWEST_LINK
+    silence = SILENCE + sent / _SLOWEST_LINK
     while True:
         yield min(silence, max(0, deadline - time.monotonic()) + EXPIRY_GRACE)
-        silence = _following.SILENCE
+        silence = SILENCE
 
 
 def _final_error(error: NoVerdict, pieces: int, idempotent: bool, late: bool) -> NoVerdict | None:

@@ -378,7 +378,7 @@ class SyncClient(_SyncQueries):
         self, ids: Iterable[str], *, returns: Any = DECLARED, timeout: Duration | None = None
     ) -> Generator[Outcome[Any], None, None]:
         """Yield an `Outcome` for each task as it finishes; see `Client.as_completed`."""
-        outcomes = self._client.as_completed(listed(ids), returns=returns, timeout=timeout)
+        outcomes = self._client._outcome_pages(listed(ids), returns, timeout)
         return self._background.iterate(outcomes)
 
     def close(self) -> None:

@@ -36,7 +36,7 @@ class SyncSchedules:
 
     def list(self) -> Generator[ScheduleInfo, None, None]:
         """Yield the schedules; see `Schedules.list`."""
-        return self._background.iterate(self._schedules.list())
+        return self._background.iterate(self._schedules._list_pages())
 
     @_keywords.checked
     def delete(self, id: str) -> None:

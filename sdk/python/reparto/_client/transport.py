@@ -1,5 +1,6 @@
 """What a client's methods need of a balancer: `Connection` is one, and the fake another."""
 
+import contextlib
 from collections.abc import AsyncGenerator, AsyncIterator, Callable
 from typing import Any, Protocol, TypeVar
 
@@ -13,6 +14,11 @@ from .options import SubmitOptions
 from .stream_reading import Deliver
 
 M = TypeVar("M", bound=Message)
+T = TypeVar("T")
+
+#: Yields together the items that are there without a further wait. A blocking client changes
+#: threads once for each page.
+Pages = AsyncGenerator[list[T], None]
 
 
 class Transport(Protocol):
@@ -44,8 +50,15 @@ class Transport(Protocol):
     async def call(self, method: str, request: Message, response: type[M]) -> M:
         """Make a unary call that is safe to repeat. `method` is like "TaskService/GetTask"."""
 
-    def stream(self, method: str, request: Message, response: type[M]) -> AsyncGenerator[M, None]:
+    def stream(self, method: str, request: Message, response: type[M]) -> Pages[M]:
         """Yield the responses of a call. After a break, `request` is sent again as it is then."""
+
+
+async def items_of(source: Pages[T]) -> AsyncGenerator[T, None]:
+    async with contextlib.aclosing(source):
+        async for page in source:
+            for item in page:
+                yield item
 
 
 async def pages(

@@ -3,22 +3,20 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import itertools
 import logging
-import threading
 import time
 from collections.abc import Iterable
 from dataclasses import dataclass, field
-from typing import Any
-
-import grpc
 
 from .._errors import NoVerdict
-from .._threads import post, resolve
+from .._threads import resolve
 from .._time import backoff
 from .._transport import status as _status
 from .._transport import store_refusals as _store_refusals
 from .._transport.channels import patiences
+from .._transport.frames import SILENCE, frames
 from .._transport.unary import Unary, is_temporary
 from ..v1 import task_pb2 as pb
 
@@ -29,7 +27,6 @@ _IDS = 1000  # in one watch
 _WATCHES = 16
 _GATHER = 0.02  # seconds for which new IDs are collected
 _TURN = 1.0  # seconds for which a watch stays open while other IDs have none
-_SILENCE = 45.0  # the balancer sends something every 15 s
 _FINAL = (
     pb.TASK_STATE_SUCCEEDED,
     pb.TASK_STATE_FAILED,
@@ -42,7 +39,7 @@ _FINAL = (
 class _Watch:
     ids: set[str]
     opened_at: float = field(default_factory=time.monotonic)
-    heard_at: float = 0.0  # 0 until its current stream has a response; the reader sets it
+    has_response: bool = False  # on its current stream
     task: asyncio.Task[None] = field(init=False)
 
 
@@ -154,9 +151,9 @@ class Watches:
             except NoVerdict as problem:
                 error = problem
             passes = is_temporary(error) or error.reason == _store_refusals.REASON
-            if not (passes or watch.heard_at and error.reason == "TOKEN_EXPIRED"):
+            if not (passes or watch.has_response and error.reason == "TOKEN_EXPIRED"):
                 break
-            if watch.heard_at:
+            if watch.has_response:
                 limits, since = patiences(), time.monotonic()
             wait = self._unary.next_wait(waits, error)
             self._unary.log_retry("TaskService/WatchTasks", error, since, wait)
@@ -167,45 +164,21 @@ class Watches:
             self._release(task_id, None)
 
     async def _follow(self, watch: _Watch, patience: float) -> NoVerdict:
-        """Run one stream, and return why it has ended."""
-        channels, watch.heard_at = self._unary.channels, 0.0
+        """Run one stream, and return or raise why it has ended."""
+        watch.has_response = False
         await self._unary.check_release()
         request = pb.WatchTasksRequest(task_ids=watch.ids).SerializeToString()
-        ended: asyncio.Future[grpc.RpcError | None] = self._loop.create_future()
-        with channels.use() as channel:
-            call = channel.unary_stream(_PATH)(request, metadata=channels.endpoint.headers())
-            try:
-                args = watch, call, ended
-                threading.Thread(None, self._read, "reparto-watch", args, daemon=True).start()
-                await asyncio.wait([ended], timeout=patience)
-                if not ended.done() and not watch.heard_at:
-                    await channels.check()
-                while not ended.done():
-                    left = watch.heard_at + _SILENCE - time.monotonic()
-                    if not watch.heard_at or left <= 0:
-                        return _status.broken("the balancer does not answer")
-                    await asyncio.wait([ended], timeout=left)
-            finally:
-                call.cancel()
-                if watch.heard_at:
-                    channels.worked.add(_PATH)
-        if rpc := ended.result():
-            return channels.error_of(rpc, _PATH)
+        silences = itertools.chain([patience], itertools.repeat(SILENCE))
+        stream = frames(self._unary.channels, _PATH, request, silences)
+        async with contextlib.aclosing(stream):
+            async for arrived in stream:
+                watch.has_response = True
+                for frame in arrived:
+                    self._report(watch, pb.WatchTasksResponse.FromString(frame).task)
         return _status.broken("the balancer ended the stream")
 
-    def _read(self, watch: _Watch, call: Any, ended: asyncio.Future[Any]) -> None:
-        error = None
-        try:
-            for frame in call:
-                watch.heard_at = time.monotonic()
-                task = pb.WatchTasksResponse.FromString(frame).task
-                if task.task_id and (task.state in _FINAL or not task.state):
-                    post(self._loop, self._report, watch, task)
-        except grpc.RpcError as rpc:
-            error = rpc
-        finally:
-            post(self._loop, resolve, ended, error)
-
     def _report(self, watch: _Watch, task: pb.Task) -> None:
-        if task.task_id in watch.ids:  # a closed watch may report an outcome from before a retry
+        has_ended = task.state in _FINAL or not task.state
+        # A closed watch may report an outcome from before a retry.
+        if has_ended and task.task_id in watch.ids:
             self._release(task.task_id, task)

@@ -7,7 +7,7 @@ import contextlib
 import heapq
 import re
 import threading
-from collections.abc import AsyncGenerator, AsyncIterator, Iterable
+from collections.abc import AsyncIterator, Iterable
 from typing import Any, TypeVar, cast
 
 from google.protobuf.message import Message
@@ -17,6 +17,7 @@ from .._client import options as _options
 from .._client.graphs import Graph
 from .._client.info import result_of
 from .._client.stream_reading import Deliver
+from .._client.transport import Pages
 from .._codecs import Content
 from .._errors import Code, NoVerdict
 from .._text import quote
@@ -140,7 +141,7 @@ class FakeTransport:
         with self.tasks.lock:
             return cast(M, answer(request))
 
-    def stream(self, method: str, request: Any, response: type[M]) -> AsyncGenerator[Any, None]:
+    def stream(self, method: str, request: Any, response: type[M]) -> Pages[Any]:
         return self._output(request) if response is pb.ReadOutputResponse else self._watch(request)
 
     async def drain(self, delayed: bool) -> None:
@@ -288,7 +289,7 @@ class FakeTransport:
             task.cancel()
             await asyncio.gather(task, return_exceptions=True)
 
-    async def _output(self, request: pb.ReadOutputRequest) -> AsyncGenerator[Any, None]:
+    async def _output(self, request: pb.ReadOutputRequest) -> Pages[Any]:
         record, sent = self.tasks.find(request.task_id), 0
         if not (position := re.fullmatch(r"(\d+):(\d+)", request.after or "0:0")):
             raise invalid("AFTER", f"invalid after {quote(request.after)}: give a position")
@@ -306,12 +307,12 @@ class FakeTransport:
                     if (item.attempt, item.number) > after:
                         if not kinds or item.WhichOneof("content") in kinds:
                             response.items.append(item)
-                        yield response
+                        yield [response]
                 if not change:
                     return
                 await _either(change, completing)
 
-    async def _watch(self, request: pb.WatchTasksRequest) -> AsyncGenerator[Any, None]:
+    async def _watch(self, request: pb.WatchTasksRequest) -> Pages[Any]:
         tasks = self.tasks
         with tasks.lock:
             seq, ids = len(tasks.changes) + 1, request.task_ids
@@ -332,7 +333,7 @@ class FakeTransport:
                     seq, change = len(tasks.changes) + 1, self._next(tasks.waiters)
                 for response in responses:
                     response.task.ClearField("metadata")
-                    yield response
+                    yield [response]
                 responses.clear()
                 await _either(change, completing)
 

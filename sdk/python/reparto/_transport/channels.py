@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import functools
 import logging
 import time
 from collections import Counter
@@ -11,7 +12,7 @@ from typing import Any
 import grpc
 
 from .._errors import Code, NoVerdict
-from .._threads import post, resolve
+from .._threads import Mailbox, post, resolve
 from . import lookup as _lookup
 from . import status as _status
 from . import store_refusals as _store_refusals
@@ -59,6 +60,11 @@ class Channels:
         self._healthy_until = 0.0
         self._moves, self._moved_at, self._move_due = 0, -_MOVE_PAUSE, False
         self._addresses: list[str] = []  # of the name, in the order to try; empty: as gRPC does
+
+    @functools.cached_property
+    def mailbox(self) -> Mailbox:
+        """Wakes the loop for the frames of all streams."""
+        return Mailbox(asyncio.get_running_loop())
 
     @contextlib.contextmanager
     def use(self) -> Iterator[grpc.Channel]:

@@ -3,32 +3,28 @@
 import asyncio
 import contextlib
 import itertools
-import queue
-import threading
 import time
-from collections.abc import AsyncGenerator, Iterator
+from collections.abc import AsyncGenerator
 from typing import Any, TypeVar
 
-import grpc
 from google.protobuf.message import Message
 
 from .._errors import NoVerdict
-from .._threads import post, resolve
 from .._time import backoff
 from . import status as _status
 from . import store_refusals as _store_refusals
-from .channels import Channels, patiences
+from .channels import patiences
+from .frames import SILENCE, frames
 from .unary import Unary, is_temporary
 
 M = TypeVar("M", bound=Message)
 
-SILENCE = 45.0  # the balancer sends something every 15 s
 _PASSING = {"SEND_BLOCKED", "SLOW_CONSUMER", _store_refusals.REASON}
 
 
 async def responses(
     unary: Unary, method: str, request: Any, response: type[M]
-) -> AsyncGenerator[M, None]:
+) -> AsyncGenerator[list[M], None]:
     """Yield responses until the balancer ends the stream with OK; see `Transport.stream`.
 
     A request that does not wait for changes gives up after the connect timeout.
@@ -43,9 +39,9 @@ async def responses(
             silences = itertools.chain([next(limits)], itertools.repeat(SILENCE))
             stream = frames(unary.channels, path, request.SerializeToString(), silences)
             async with contextlib.aclosing(stream):
-                async for frame in stream:
-                    heard += 1
-                    yield response.FromString(frame)
+                async for arrived in stream:
+                    heard += len(arrived)
+                    yield [response.FromString(frame) for frame in arrived]
             return
         except NoVerdict as error:
             expired = heard and error.reason == "TOKEN_EXPIRED"
@@ -60,43 +56,3 @@ async def responses(
                 raise _status.no_connection(unary.endpoint.address, error) from None
             unary.log_retry(method, error, since, wait)
         await asyncio.sleep(wait)
-
-
-async def frames(
-    channels: Channels, path: str, request: bytes, silences: Iterator[float]
-) -> AsyncGenerator[bytes, None]:
-    """Run one stream. Its thread reads a frame only when one is wanted.
-
-    `silences` has how long to wait for each frame.
-    """
-    loop = asyncio.get_running_loop()
-    wanted: queue.SimpleQueue[asyncio.Future[Any] | None] = queue.SimpleQueue()
-    with channels.use() as channel:
-        call = channel.unary_stream(path)(request, metadata=channels.endpoint.headers())
-        try:
-            args = call, wanted
-            threading.Thread(None, _read, "reparto-stream", args, daemon=True).start()
-            while True:
-                wanted.put(arrival := loop.create_future())
-                if not (await asyncio.wait([arrival], timeout=next(silences)))[0]:
-                    await channels.check()
-                    if not arrival.done():
-                        raise _status.broken("the balancer does not answer")
-                if (frame := arrival.result()) is None:
-                    return
-                if isinstance(frame, grpc.RpcError):
-                    raise channels.error_of(frame, path)
-                channels.worked.add(path)
-                yield frame
-        finally:
-            call.cancel()
-            wanted.put(None)
-
-
-def _read(call: Any, wanted: queue.SimpleQueue[asyncio.Future[Any] | None]) -> None:
-    while arrival := wanted.get():
-        try:
-            frame = next(call, None)
-        except grpc.RpcError as error:
-            frame = error
-        post(arrival.get_loop(), resolve, arrival, frame)

@@ -2,8 +2,11 @@
 
 To the child: the setup, which is a dict; then `task`, `taken` for each `emit`, `saved` for each
 `save`, `cancel`, `stopping` and `exit`.
-To the parent: `ready` or `unfit`; then `emit`, `log`, `progress`, `save`, `answer`, and `record`.
-An empty `save` asks whether a step may begin.
+To the parent: `ready` or `unfit`; then `emit`, `item`, `log`, `progress`, `save`, `answer`, and
+`record`. An empty `save` asks whether a step may begin.
+
+`taken` says how much room the task's output has left. Data that fits into that room is an `item`,
+which has no reply.
 """
 
 import asyncio

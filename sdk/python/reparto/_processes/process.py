@@ -20,6 +20,7 @@ from .._threads import post, resolve
 from .._worker.answers import Answers
 from .._worker.context import Context
 from .._worker.executor import inputs_prefix
+from .._worker.output import Outputs
 from .._worker.stack import crash_stack, handler_stack
 from ..v1 import worker_pb2 as pb
 from ..v1.task_pb2 import OutputItem
@@ -180,30 +181,36 @@ class Process:
             self._pass_output(self._ctx, kind, fields[1])
 
     def _pass_output(self, ctx: Context, kind: str, content: Any) -> None:
-        assert ctx._sink
+        outputs = ctx._sink
+        assert isinstance(outputs, Outputs)
         if kind == "progress":
             ctx._report(pb.Progress.FromString(content))
         elif kind == "log":
-            ctx._sink.log(ctx, content)
+            outputs.log(ctx, content.decode())
         elif kind == "step":
             ctx._relayed_step = pb.RunningStep.FromString(content) if content else None
         elif kind == "save":
             save = pb.WorkRequest.FromString(content).saves[0]
             address = pb.Saved(token=save.token, number=save.number)  # the sink has its own numbers
             if save == pb.Save(token=save.token, number=save.number):
-                answer = ctx._sink.contact(ctx) or answered(pb.Saved())
+                answer = outputs.contact(ctx) or answered(pb.Saved())
             else:
-                answer = ctx._sink.save(ctx, save)
+                answer = outputs.save(ctx, save)
                 answer.add_done_callback(lambda done: _note_advance(ctx, save, done.result()))
             answer.add_done_callback(lambda done: self._pass_saved(done.result(), address))
+        elif kind == "item":  # also after a cancellation, since the handler's `emit` has returned
+            outputs.append(ctx, OutputItem.FromString(content))
         elif not ctx._reason:
-            taken = "taken", ctx._assignment.token
-            if blocked := ctx._sink.emit(ctx, OutputItem.FromString(content)):
-                blocked.add_done_callback(
-                    lambda done: None if done.exception() else self._pipe.send(taken)
-                )
-            else:
-                self._pipe.send(taken)
+            self._pass_emit(ctx, outputs, OutputItem.FromString(content))
+
+    def _pass_emit(self, ctx: Context, outputs: Outputs, item: OutputItem) -> None:
+        def confirm() -> None:
+            self._pipe.send(("taken", ctx._assignment.token, outputs.room(ctx)))
+
+        if blocked := outputs.emit(ctx, item):
+            blocked.add_done_callback(lambda done: None if done.exception() else confirm())
+        else:
+            confirm()
 
     def _pass_saved(self, saved: pb.Saved | None, address: pb.Saved) -> None:
         if saved is not None:  # otherwise the process gets a cancel

@@ -18,6 +18,7 @@ from .pipe import ChildEnd
 
 _PROGRESS_INTERVAL = 0.05  # a loop that reports each step must not keep the parent busy
 _PROGRESS_BURST = 20  # reports that pass at once: a deferred one is lost if the process dies
+_ITEM_OVERHEAD = 32  # at least the bytes that the parent's frame adds to an item
 
 _PLAIN = str, int, float, bool, type(None)
 
@@ -29,7 +30,9 @@ class RelayedOutputs(Outputs):
         super().__init__({}, ())
         self._pipe, self._loop = pipe, loop
         self._token: int | None = None
-        self._untaken: deque[Future[None]] = deque()
+        self._sent = 0  # bytes of output for this task, as the parent counts them or more
+        self._limit = 0  # up to this value of `_sent`, the parent is known to have room
+        self._untaken: deque[tuple[Future[None], int]] = deque()  # with `_sent` after the item
         self._has_dropped = False  # the task has emitted data, and takes no output
         self._progress: pb.Progress | None = None  # not yet sent
         self._progress_due = 0.0
@@ -39,6 +42,7 @@ class RelayedOutputs(Outputs):
     def begin(self, token: int) -> None:
         with self._lock:
             self._token, self._progress_due = token, 0.0
+            self._sent = self._limit = 0
             self._saves = Saves(token)
             self._has_dropped = False
             self._running_step = None
@@ -68,14 +72,15 @@ class RelayedOutputs(Outputs):
                 self._report_first_item(ctx)
                 return None
             encoded = item.SerializeToString()
-            if not (self._takes(ctx) and self._pipe.send("emit", self._token, encoded)):
+            has_room = not self._untaken and self._sent + len(encoded) <= self._limit
+            if not self._send_output(ctx, "item" if has_room else "emit", encoded) or has_room:
                 return None
-            self._untaken.append(Future())
-            return self._untaken[-1]
+            taken: Future[None] = Future()
+            self._untaken.append((taken, self._sent))
+            return taken
 
     def log(self, ctx: Context, line: str) -> None:
-        if self._takes(ctx):
-            self._pipe.send("log", ctx._assignment.token, line)
+        self._send_output(ctx, "log", line.encode())
 
     def progress(self, progress: pb.Progress) -> None:
         with self._lock:
@@ -95,9 +100,10 @@ class RelayedOutputs(Outputs):
                 self._running_step = step
                 self._pipe.send("step", self._token, step.SerializeToString() if step else b"")
 
-    def taken(self, token: int) -> None:
+    def taken(self, token: int, room: int) -> None:
         with self._lock:
             if token == self._token and self._untaken:
+                self._limit = self._untaken[0][1] + room
                 self._release(None)
 
     def cancel(self, token: int) -> None:
@@ -123,6 +129,7 @@ class RelayedOutputs(Outputs):
                 self._progress_due = max(self._progress_due, earliest) + _PROGRESS_INTERVAL
                 self._progress = None
                 self._pipe.send("progress", report.token, report.SerializeToString())
+                self._sent += report.ByteSize() + _ITEM_OVERHEAD
 
     def _report_first_item(self, ctx: Context) -> None:
         """Send a task's first item without its data, so that the parent warns for all processes."""
@@ -130,11 +137,19 @@ class RelayedOutputs(Outputs):
             self._has_dropped = True
             self._pipe.send("emit", self._token, b"")
 
-    def _takes(self, ctx: Context) -> bool:
-        return ctx._assignment.takes_output and ctx._assignment.token == self._token
+    def _send_output(self, ctx: Context, kind: str, content: bytes) -> bool:
+        """Report whether it was sent. A forked process takes no lock, which may be held there."""
+        task = ctx._assignment
+        is_taken = task.takes_output and task.token == self._token
+        if not (is_taken and self._pipe.send(kind, task.token, content)):
+            return False
+        with self._lock:
+            self._sent += len(content) + _ITEM_OVERHEAD
+        return True
 
     def _release(self, error: BaseException | None) -> None:
-        if not (waiter := self._untaken.popleft()).set_running_or_notify_cancel():
+        waiter, _ = self._untaken.popleft()
+        if not waiter.set_running_or_notify_cancel():
             return
         if error:
             waiter.set_exception(error)

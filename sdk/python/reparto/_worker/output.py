@@ -107,6 +107,18 @@ class Outputs:
             out.blocked.append((item, admitted))
             return admitted
 
+    def room(self, ctx: Context) -> int:
+        """Return how many bytes a task may send before `emit` would block."""
+        with self._lock:
+            out = self._open(ctx)
+            return _WINDOW - out.size if out else 0
+
+    def append(self, ctx: Context, item: OutputItem) -> None:
+        """Take an item of data that fits into what `room` has returned."""
+        with self._lock:
+            if out := self._open(ctx):
+                self._append_data(out, item)
+
     def log(self, ctx: Context, line: str) -> None:
         with self._lock:
             if not (out := self._open(ctx)):

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"os/exec"
 	"strconv"
 	"strings"
 	"sync"
@@ -30,17 +29,17 @@ var supervising atomic.Bool
 //
 // A supervisor is another process of this program. It starts the command and adopts
 // orphaned descendants (PR_SET_CHILD_SUBREAPER). It kills them all when the command
-// must end, or when this program has ended for any reason, which closes the pipe
+// must end, or when this program has ended for any reason, which closes the socket
 // between the two. Descendants can't escape by starting their own sessions or process
-// groups.
+// groups. A supervisor whose command has left no process behind runs the next command.
 //
 // A supervisor can't kill a process that it may not signal (sudo), nor one that another
 // program started on the command's behalf (a container, a job of at or systemd-run). If
 // it is killed at the same time as this program, it kills nothing. A process that is
 // blocked inside the kernel dies only when the kernel call returns.
 func Supervise() {
-	if len(os.Args) == 2 && os.Args[0] == supervisorName {
-		os.Exit(supervise(os.Args[1]))
+	if len(os.Args) == 1 && os.Args[0] == supervisorName {
+		os.Exit(supervise())
 	}
 	if _, err := os.Stat("/proc/self/exe"); err == nil {
 		supervising.Store(true)
@@ -57,7 +56,7 @@ func (o ExecOptions) execute(ctx context.Context, command string, env []string, 
 	if ctx.Err() != nil {
 		return -1, &startError{ctx.Err()}
 	}
-	t, err := startTree(command, env, payload, stdout, stderr)
+	t, err := o.startTree(order{Command: command, Env: env}, payload, stdout, stderr)
 	if err != nil {
 		return -1, &startError{err}
 	}
@@ -66,13 +65,12 @@ func (o ExecOptions) execute(ctx context.Context, command string, env []string, 
 
 // tree is a command with all its descendants, and the supervisor above them.
 type tree struct {
-	supervisor   *exec.Cmd
-	control      *os.File   // closing it makes the supervisor kill all others
+	supervisor   *supervisor
 	outputs      []*os.File // read ends of the tree's standard output and error
 	copying      sync.WaitGroup
 	status       chan ending   // gets one value, once the command itself has ended
 	outputClosed chan struct{} // closed when no process can write to outputs any more
-	exited       chan struct{} // closed when the supervisor has ended, which is the last process to end
+	exited       chan struct{} // closed when the supervisor has no descendant any more, or has ended itself
 }
 
 // ending describes how a command ended.
@@ -82,13 +80,15 @@ type ending struct {
 	group  int   // the command's process group; 0: unknown
 	// signalled says that the supervisor got SIGTERM before the command ended.
 	signalled bool
+	// alone says that the supervisor has no descendant left, and waits for another command.
+	alone bool
 }
 
 // startTree starts a command below a supervisor. It writes to stdout and stderr until
 // run returns.
-func startTree(command string, env []string, payload io.Reader, stdout, stderr io.Writer) (*tree, error) {
-	var mine, its [5]*os.File // stdin, stdout, stderr, control, status
-	closeAll := func(files [5]*os.File) {
+func (o ExecOptions) startTree(start order, payload io.Reader, stdout, stderr io.Writer) (*tree, error) {
+	var mine, its [3]*os.File // stdin, stdout, stderr
+	closeAll := func(files [3]*os.File) {
 		for _, f := range files {
 			_ = f.Close() // Close on a nil file only returns an error
 		}
@@ -100,22 +100,18 @@ func startTree(command string, env []string, payload io.Reader, stdout, stderr i
 			closeAll(mine)
 			return nil, err
 		}
-		if mine[i], its[i] = w, r; i == 1 || i == 2 || i == 4 {
+		if mine[i], its[i] = w, r; i > 0 {
 			mine[i], its[i] = r, w
 		}
 	}
-	t := &tree{
-		supervisor: &exec.Cmd{
-			Path: "/proc/self/exe", Args: []string{supervisorName, command}, Env: env,
-			Stdin: its[0], Stdout: its[1], Stderr: its[2], ExtraFiles: []*os.File{its[3], its[4]},
-			SysProcAttr: &syscall.SysProcAttr{Setpgid: true},
-		},
-		control: mine[3], outputs: mine[1:3],
-		status: make(chan ending, 1), outputClosed: make(chan struct{}), exited: make(chan struct{}),
-	}
-	if err := t.supervisor.Start(); err != nil {
+	s, err := supervisors.start(start, its[:], o.Env)
+	if err != nil {
 		closeAll(mine)
 		return nil, err
+	}
+	t := &tree{
+		supervisor: s, outputs: mine[1:],
+		status: make(chan ending, 1), outputClosed: make(chan struct{}), exited: make(chan struct{}),
 	}
 	t.copying.Go(func() {
 		_, _ = io.Copy(mine[0], payload) // the command may leave the payload unread
@@ -133,35 +129,38 @@ func startTree(command string, env []string, payload io.Reader, stdout, stderr i
 		close(t.outputClosed)
 	})
 	t.copying.Go(func() {
-		t.status <- readEnding(mine[4])
-		_ = mine[4].Close()
-	})
-	t.copying.Go(func() {
-		_ = t.supervisor.Wait() // the supervisor's own status has no meaning
-		_ = mine[0].Close()     // ends a copy of the payload that is still blocked
+		end := readEnding(s.reports)
+		t.status <- end
+		for !end.alone && s.reports.Scan() { // the supervisor exits after its last descendant
+		}
+		_ = mine[0].Close() // ends a copy of the payload that is still blocked
 		close(t.exited)
 	})
 	return t, nil
 }
 
-// readEnding reads the supervisor's report about the command: first its process group,
+// readEnding reads the supervisor's report about one command: first its process group,
 // then how it ended.
-func readEnding(r io.Reader) (e ending) {
-	e.failed = stopError{errors.New("its supervisor was killed")}
-	for lines := bufio.NewScanner(r); lines.Scan(); {
+func readEnding(lines *bufio.Scanner) (e ending) {
+	for lines.Scan() {
 		what, value, _ := strings.Cut(lines.Text(), " ")
 		switch n, err := strconv.Atoi(value); {
 		case what == "failed":
 			e.failed = &startError{errors.New(value)}
+			return e
 		case what == "signalled":
 			e.signalled = true
+		case what == "alone":
+			e.alone = true
 		case err != nil:
 		case what == "started":
 			e.group = n
 		case what == "ended":
-			e.wait, e.failed = syscall.WaitStatus(n), nil
+			e.wait = syscall.WaitStatus(n)
+			return e
 		}
 	}
+	e.failed, e.alone = stopError{errors.New("its supervisor was killed")}, false
 	return e
 }
 
@@ -171,6 +170,7 @@ func (t *tree) run(ctx context.Context, killAfter time.Duration) (status int, er
 	var end ending
 	var terminated bool            // the command got SIGTERM before it had ended
 	var outputClosed chan struct{} // not nil if the wait may also end with the output
+	var exited chan struct{}       // not nil once the command itself has ended
 	limit := time.NewTimer(killAfter)
 	limit.Stop()
 	defer limit.Stop()
@@ -178,26 +178,35 @@ func (t *tree) run(ctx context.Context, killAfter time.Duration) (status int, er
 	for waiting := true; waiting; {
 		select {
 		case end = <-ended:
-			ended = nil
+			ended, exited = nil, t.exited
 			if cancelled != nil {
 				outputClosed = t.outputClosed
 				limit.Reset(killAfter)
 			}
 		case <-cancelled:
-			_ = t.supervisor.Process.Signal(syscall.SIGTERM) // it may have ended already
+			_ = t.supervisor.send(order{Terminate: true}) // it may have ended already
 			terminated, outputClosed, cancelled = ended != nil, nil, nil
 			limit.Reset(killAfter)
 		case <-outputClosed:
 			waiting = false
-		case <-t.exited:
+		case <-exited:
 			waiting = false
 		case <-limit.C:
 			waiting = false
 		}
 	}
-	t.kill(killAfter)
+	reusable := end.alone
+	if !reusable {
+		_ = t.supervisor.conn.CloseWrite() // makes it kill the rest; it may have ended already
+	}
+	t.awaitExit(killAfter)
 	if ended != nil {
 		end = <-ended
+	}
+	if reusable {
+		supervisors.put(t.supervisor)
+	} else {
+		t.supervisor.close()
 	}
 	if end.failed != nil && end.group > 1 {
 		// The supervisor was killed, and the shell with it. The rest of the command's
@@ -208,9 +217,8 @@ func (t *tree) run(ctx context.Context, killAfter time.Duration) (status int, er
 	return end.result(ctx, terminated)
 }
 
-// kill kills the remaining processes of the tree and waits for their end.
-func (t *tree) kill(killAfter time.Duration) {
-	_ = t.control.Close()
+// awaitExit waits for the end of the tree's processes.
+func (t *tree) awaitExit(killAfter time.Duration) {
 	<-t.exited
 	// The tree can't write any more, so the rest of its output can be read. The
 	// deadline is for a process outside the tree that still holds the pipe open.

@@ -1,10 +1,10 @@
 package functions
 
 import (
+	"bufio"
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -189,20 +189,22 @@ func TestExec_OddProcessNames_AreParsed(t *testing.T) {
 }
 
 func TestReadEnding_SupervisorReports_AreParsedOrFail(t *testing.T) {
+	lines := func(text string) *bufio.Scanner { return bufio.NewScanner(strings.NewReader(text)) }
 	for text, want := range map[string]ending{
-		"started 12\nended 768\n": {group: 12, wait: 768},
-		"started 12\nended 9\n":   {group: 12, wait: 9},
+		"started 12\nended 768\n":                  {group: 12, wait: 768},
+		"started 12\nended 9\n":                    {group: 12, wait: 9},
+		"started 12\nalone\nended 0\nstarted 13\n": {group: 12, alone: true},
 	} {
-		if got := readEnding(strings.NewReader(text)); got != want {
+		if got := readEnding(lines(text)); got != want {
 			t.Errorf("%q: got %+v", text, got)
 		}
 	}
-	for _, text := range []string{"", "started 12\n", "started 12\nended", "ended x\n", "??\n"} {
-		if got := readEnding(strings.NewReader(text)); got.failed == nil {
+	for _, text := range []string{"", "started 12\n", "started 12\nended", "ended x\n", "alone\n", "??\n"} {
+		if got := readEnding(lines(text)); got.alone || got.failed == nil {
 			t.Errorf("%q: got %+v", text, got)
 		}
 	}
-	got := readEnding(io.MultiReader(strings.NewReader("failed no such file\n")))
+	got := readEnding(lines("failed no such file\n"))
 	if e, ok := errors.AsType[*startError](got.failed); !ok || e.Error() != "no such file" {
 		t.Errorf("got %v", got.failed)
 	}

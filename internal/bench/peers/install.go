@@ -92,6 +92,9 @@ func prepare(ctx context.Context, withDebian bool) error {
 	if !installed(condaProgram("temporal")) {
 		commands = append(commands, []string{"micromamba", "create", "-y", "-p", cached(condaPrefix), "-c", "conda-forge", "temporalio-cli=" + temporalCLI, "nodejs=" + nodeJS})
 	}
+	if !installed(modernPython()) {
+		commands = append(commands, installModernPython())
+	}
 	if withDebian {
 		commands = append(commands, []string{
 			"apt-get", "install", "-y", "--no-install-recommends", "--no-upgrade", "haproxy",

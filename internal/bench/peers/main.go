@@ -37,6 +37,7 @@ func allTables(z scale) []table {
 		jobsTable(z), loneTable(z), runsTable(z), callsTable(z),
 		outputTable(z), delayTable(z), insideTable(z), costTable(z), badDayTable(z),
 		streamsTable(z), requestsTable(z),
+		languagesTable(z),
 	}
 }
 
@@ -47,7 +48,8 @@ func main() {
 	}
 	var o options
 	flag.TextVar(&o.tables, "tables", regexp.MustCompile(""),
-		"only the tables that match this `regexp`: jobs, lone, inside, calls, bad-day, streams, requests, runs, cost, output, delay")
+		"only the tables that match this `regexp`: jobs, lone, inside, calls, bad-day, streams, requests, runs, cost, output, delay, "+
+			"languages")
 	flag.TextVar(&o.rows, "rows", regexp.MustCompile(""), "only the rows that match this `regexp`; they are not written")
 	flag.IntVar(&o.rounds, "rounds", 3, "rounds of each table")
 	flag.Float64Var((*float64)(&o.scale), "scale", 1, "multiplies times and numbers of tasks; below 1, nothing is written")

@@ -1,19 +1,14 @@
 import { constants, type ClientHttp2Stream, type IncomingHttpHeaders } from "node:http2";
-import type { DescMessage, MessageShape } from "@bufbuild/protobuf";
 import { Code, ConnectError } from "@connectrpc/connect";
 import { validateResponse, validateTrailer } from "@connectrpc/connect/protocol-grpc";
-import { decode } from "../codec/codec.js";
-import { ReadOutputResponseSchema } from "../gen/reparto/v1/task_pb.js";
+import type { Format } from "./formats.js";
 import { copyFields, PREFIX_BYTES } from "./frames.js";
-import { plainOutput } from "./plain-output.js";
 import type { Wire } from "./wire.js";
 
-/** Far above any response with output. Other responses hold payloads, whose limit is the operator's choice. */
-const MAX_OUTPUT_BYTES = 64 << 20;
 const AHEAD_BYTES = 16 << 10;
 
 /** The responses of a call. They are read only a little ahead, so HTTP/2 holds back the sender for a slow reader. */
-export class Responses<Desc extends DescMessage> implements AsyncIterableIterator<MessageShape<Desc>> {
+export class Responses<Response extends object> implements AsyncIterableIterator<Response> {
   readonly header = new Headers();
   readonly trailer = new Headers();
   #status?: number;
@@ -29,7 +24,7 @@ export class Responses<Desc extends DescMessage> implements AsyncIterableIterato
   #needed = 0;
 
   constructor(
-    private readonly schema: Desc,
+    private readonly format: Format<never, Response>,
     private readonly stream: ClientHttp2Stream,
     wire: Wire,
   ) {
@@ -78,7 +73,7 @@ export class Responses<Desc extends DescMessage> implements AsyncIterableIterato
     return this;
   }
 
-  async next(): Promise<IteratorResult<MessageShape<Desc>, undefined>> {
+  async next(): Promise<IteratorResult<Response, undefined>> {
     try {
       for (;;) {
         if (this.#failure) throw this.#failure.error;
@@ -107,12 +102,11 @@ export class Responses<Desc extends DescMessage> implements AsyncIterableIterato
   }
 
   /** Returns the next message if all of it has arrived. */
-  #message(): MessageShape<Desc> | undefined {
+  #message(): Response | undefined {
     if (!this.#has(PREFIX_BYTES)) return;
     const length = this.#buffer.readUInt32BE(this.#offset + 1);
-    const isOutput = (this.schema as DescMessage) === ReadOutputResponseSchema;
     const isCompressed = this.#buffer[this.#offset] !== 0;
-    const isTooLarge = isOutput && length > MAX_OUTPUT_BYTES;
+    const isTooLarge = length > this.format.maxResponseBytes;
     if (isCompressed || isTooLarge)
       throw new ConnectError("a response is compressed, or too large", Code.Internal);
     if (!this.#has(PREFIX_BYTES + length)) return;
@@ -120,10 +114,7 @@ export class Responses<Desc extends DescMessage> implements AsyncIterableIterato
     this.#offset = start + length;
     this.#unread -= PREFIX_BYTES + length;
     this.#needed = 0;
-    const plain = isOutput && plainOutput(this.#buffer, start, this.#offset);
-    if (plain) return plain as unknown as MessageShape<Desc>;
-    // A copy: a chunk shares its memory with those of other streams.
-    return decode(this.schema, new Uint8Array(this.#buffer.subarray(start, this.#offset)));
+    return this.format.read(this.#buffer, start, this.#offset);
   }
 
   /** Reports whether `#buffer` has so many bytes behind `#offset`, and reads if it must. */

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import asyncio
-import itertools
 import contextlib
+import itertools
 from collections.abc import AsyncGenerator, Iterable
 from typing import Any, Generic, TypeVar, overload
 

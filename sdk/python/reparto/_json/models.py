@@ -194,9 +194,10 @@ def values(model: Any) -> dict[str, Any]:
     """Return the values of a model's fields, including extra ones."""
     if not hasattr(model, "model_dump"):
         return dict(model)
-    found = {name: getattr(model, name) for name in _field_names(type(model))}
+    kind: Any = type(model)
+    found = {name: getattr(model, name) for name in _field_names(kind)}
     if extra := model.model_extra:
-        found |= {key: item for key, item in extra.items() if key not in computed(type(model))}
+        found |= {key: item for key, item in extra.items() if key not in computed(kind)}
     return found
 
 

@@ -2,7 +2,6 @@
 
 import dataclasses
 import enum
-import functools
 import itertools
 import json
 import math
@@ -134,13 +133,16 @@ def _write(model: Any) -> bytes:
     """Return what the model writes, unless the strings in its `Json` fields need quotes."""
     kind: Any = type(model)
     dumped, outline = models.dump(model), outline_of(kind)
-    write = functools.partial(models.json_of, kind) if models.has_core(kind) else encode
-    data = write(dumped)
+    data = _json_of(kind, dumped)
     if not outline.has_json:
         return data
-    quoted = write(with_quoted_strings(outline, dumped))
+    quoted = _json_of(kind, with_quoted_strings(outline, dumped))
     is_better = quoted != data and _count_changes(model, quoted) < _count_changes(model, data)
     return quoted if is_better else data
+
+
+def _json_of(kind: Any, dumped: object) -> bytes:
+    return models.json_of(kind, dumped) if models.has_core(kind) else encode(dumped)
 
 
 def _count_changes(model: Any, data: bytes) -> float:

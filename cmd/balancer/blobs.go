@@ -6,6 +6,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"reparto/internal/cli"
+	"reparto/internal/host/flagunit"
 )
 
 // addBlobFlags defines the flags for payloads that are too large for messages.
@@ -13,8 +14,8 @@ func (o *settings) addBlobFlags(f *pflag.FlagSet) {
 	b := &o.Blobs
 	f.StringVar(&b.Location, "blobs", "", "where payloads and results of any size are kept: s3://BUCKET/PREFIX, or file:DIRECTORY, served by the HTTP port (see docs/guides/payloads.md)")
 	f.StringVar(&b.URL, "blobs-url", "", "with --blobs file:: the address at which clients and workers reach the HTTP port, such as https://balancer.example.com; the default is that of --http")
-	f.Int64Var(&b.Min, "blob-min", defaults.Blobs.Min, "with --blobs: bytes from which clients and workers put payloads and results there")
-	f.Int64Var(&b.Max, "blob-max", defaults.Blobs.Max, "with --blobs: largest payload or result there, in bytes")
+	flagunit.Size(f, &b.Min, "blob-min", defaults.Blobs.Min, "with --blobs: bytes from which clients and workers put payloads and results there")
+	flagunit.Size(f, &b.Max, "blob-max", defaults.Blobs.Max, "with --blobs: largest payload or result there, in bytes")
 }
 
 // checkBlobs validates the flags of addBlobFlags.

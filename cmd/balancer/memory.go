@@ -12,18 +12,19 @@ import (
 
 	"reparto/internal/cli"
 	"reparto/internal/engine/account"
+	"reparto/internal/host/flagunit"
 	"reparto/internal/host/heap"
 )
 
 // addMemoryFlags defines --memory, from which limits in bytes are derived, and the limits
 // that only concern memory.
 func (o *settings) addMemoryFlags(f *pflag.FlagSet) {
-	f.IntVar(&o.memory, "memory", 0, "bytes of memory that the balancer may use, from which limits in bytes are derived (see docs/operate/sizing.md); 0: the limit of its control group, or the machine's memory")
-	f.IntVar(&o.RPC.IntakeLimit, "intake-limit", 0, "bytes in the heap above which messages larger than --stream-window wait to be received; 0: half of --memory")
-	f.IntVar(&o.RPC.Window, "stream-window", 0, "bytes of a call or stream that are received before they are read; 0: by --memory, 64 KiB to 1 MiB")
-	f.IntVar(&o.API.MaxEnqueueBytes, "max-enqueue-bytes", 0, "bytes of tasks in Enqueue calls that wait for the disk; 0: by --memory, up to 256 MiB")
+	flagunit.Size(f, &o.memory, "memory", 0, "bytes of memory that the balancer may use, from which limits in bytes are derived (see docs/operate/sizing.md); 0: the limit of its control group, or the machine's memory")
+	flagunit.Size(f, &o.RPC.IntakeLimit, "intake-limit", 0, "bytes in the heap above which messages larger than --stream-window wait to be received; 0: half of --memory")
+	flagunit.Size(f, &o.RPC.Window, "stream-window", 0, "bytes of a call or stream that are received before they are read; 0: by --memory, 64 KiB to 1 MiB")
+	flagunit.Size(f, &o.API.MaxEnqueueBytes, "max-enqueue-bytes", 0, "bytes of tasks in Enqueue calls that wait for the disk; 0: by --memory, up to 256 MiB")
 	f.IntVar(&o.Dispatch.Balance.MaxWarmTasks, "max-warm-tasks", 0, "durable tasks in memory; the rest of a backlog is only in the store; 0: by --memory, up to 2,000,000")
-	f.IntVar(&o.Disk.Memory, "store-memory", 0, "bytes that the store on disk may have in memory; 0: by --memory, up to 128 MiB")
+	flagunit.Size(f, &o.Disk.Memory, "store-memory", 0, "bytes that the store on disk may have in memory; 0: by --memory, up to 128 MiB")
 }
 
 // available returns how many bytes of memory the balancer may use, and the source of that

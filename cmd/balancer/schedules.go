@@ -5,6 +5,7 @@ import (
 
 	"reparto/internal/cli"
 	"reparto/internal/engine/scheduler"
+	"reparto/internal/host/flagunit"
 	"reparto/internal/server"
 )
 
@@ -14,6 +15,6 @@ func (o *settings) addScheduleFlags(f *pflag.FlagSet, config *cli.Config) {
 	f.StringVar(&o.Schedules, "schedules", "", "YAML file with schedules (see docs/reference/schedules.md), read again when it changes")
 	f.DurationVar(&s.Grace, "schedule-grace", scheduler.DefaultGrace, "how late a tick may be before the catch-up policy of its schedule decides about it")
 	f.IntVar(&s.MaxSchedules, "max-schedules", scheduler.DefaultMaxSchedules, "schedules in total")
-	f.IntVar(&s.MaxBytes, "max-schedule-bytes", scheduler.DefaultMaxBytes, "bytes in the task of a schedule")
+	flagunit.Size(f, &s.MaxBytes, "max-schedule-bytes", scheduler.DefaultMaxBytes, "bytes in the task of a schedule")
 	config.Include("schedules", server.ReadSchedules)
 }

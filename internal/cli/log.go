@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"reparto/internal/border/textport/classiclog"
+	"reparto/internal/host/flagunit"
 	"reparto/internal/host/visible"
 )
 
@@ -40,7 +41,7 @@ func logOf(flags *pflag.FlagSet) *Log {
 
 // AddRateFlag adds --log-rate, for a command with peers that can cause log lines.
 func (l *Log) AddRateFlag(flags *pflag.FlagSet) {
-	flags.IntVar(&l.perSecond, "log-rate", 10, "maximum log lines a second with the same message, after a burst of 100 times as many; the next line counts those left out; 0: no limit")
+	flagunit.Rate(flags, &l.perSecond, "log-rate", 10, "maximum log lines a second with the same message, after a burst of 100 times as many; the next line counts those left out; 0: no limit")
 }
 
 // Classic reports whether --log selects the log lines of the old programs.

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"time"
 
+	"reparto/internal/host/flagunit"
+
 	"github.com/spf13/pflag"
 )
 
@@ -14,12 +16,12 @@ func (o *Options) AddFlags(f *pflag.FlagSet) {
 	f.StringVar(&o.ClientAddress, "legacy-clients", "localhost:8888", "where to listen for text clients: HOST:PORT or unix:PATH; '' turns it off")
 	f.StringVar(&o.WorkerAddress, "legacy-workers", "localhost:8889", "where to listen for text workers: HOST:PORT or unix:PATH; '' turns it off")
 	f.StringVar(&o.Function, "legacy-function", "sum", "the function of text tasks and text workers")
-	f.IntVar(&o.MaxLine, "legacy-max-line", d.MaxLine, "maximum bytes in a line; a longer line ends the connection")
-	f.IntVar(&o.WorkerMaxMessage, "legacy-worker-max-message", d.WorkerMaxMessage, "maximum bytes in a line to a text worker, which reads that much at once; larger tasks go to other workers or fail; 0: no limit")
-	f.IntVar(&o.ClientMaxMessage, "legacy-client-max-message", d.ClientMaxMessage, "maximum bytes in a line to a text client, which reads that much at once; a larger result becomes an ERROR; 0: no limit")
+	flagunit.Size(f, &o.MaxLine, "legacy-max-line", d.MaxLine, "maximum bytes in a line; a longer line ends the connection")
+	flagunit.Size(f, &o.WorkerMaxMessage, "legacy-worker-max-message", d.WorkerMaxMessage, "maximum bytes in a line to a text worker, which reads that much at once; larger tasks go to other workers or fail; 0: no limit")
+	flagunit.Size(f, &o.ClientMaxMessage, "legacy-client-max-message", d.ClientMaxMessage, "maximum bytes in a line to a text client, which reads that much at once; a larger result becomes an ERROR; 0: no limit")
 	f.IntVar(&o.MaxConnections, "legacy-max-connections", d.MaxConnections, "maximum connections to each text port")
 	f.IntVar(&o.MaxInFlight, "legacy-max-in-flight", d.MaxInFlight, "unfinished tasks of one text client; at that number the balancer stops reading from it")
-	f.IntVar(&o.MaxInFlightBytes, "legacy-max-in-flight-bytes", d.MaxInFlightBytes, "bytes of these tasks; a single task may exceed it")
+	flagunit.Size(f, &o.MaxInFlightBytes, "legacy-max-in-flight-bytes", d.MaxInFlightBytes, "bytes of these tasks; a single task may exceed it")
 	f.DurationVar(&o.WorkerTaskTimeout, "legacy-task-timeout", 0, "maximum duration of one task at a text worker, whose connection is then closed; 0: no limit")
 	f.DurationVar(&o.Quiet, "legacy-quiet", d.Quiet, "how long to wait for more before a message without a line feed counts as complete")
 	f.DurationVar(&o.AckGap, "legacy-ack-gap", d.AckGap, "delay between ACK and a worker's first assignment; 0: none")
@@ -32,7 +34,7 @@ func (o *Options) AddFlags(f *pflag.FlagSet) {
 	f.IntVar(&o.MaxPeers, "legacy-max-peers", d.MaxPeers, "maximum addresses in these reports, up to 10,000; beyond it, the one not seen for longest is removed")
 	f.StringVar(&o.Record, "legacy-record", "", "append the payloads and results of text clients to this `FILE`, which only its owner can read, for 'client compare'")
 	f.Float64Var(&o.RecordSample, "legacy-record-sample", d.RecordSample, "with --legacy-record: the share of the tasks to record, such as 0.1")
-	f.IntVar(&o.RecordMax, "legacy-record-max", d.RecordMax, "with --legacy-record: the recording ends when the file has this many bytes")
+	flagunit.Size(f, &o.RecordMax, "legacy-record-max", d.RecordMax, "with --legacy-record: the recording ends when the file has this many bytes")
 }
 
 // CheckFlags returns an error that names an invalid flag. It also converts a 0 that

@@ -13,6 +13,7 @@ import (
 	"reparto/internal/cli/display"
 	"reparto/internal/cli/doctor"
 	"reparto/internal/cli/storetools"
+	"reparto/internal/host/flagunit"
 	"reparto/internal/host/redact"
 	"reparto/internal/host/visible"
 )
@@ -58,7 +59,7 @@ do the same for the RabbitMQ server and the blob store.`,
 	f.SortFlags = false
 	d.balancer.AddFlags(f)
 	f.DurationVar(&d.idle, "idle", 0, "test streams that are idle for this `TIME`; 0: none")
-	f.IntVar(&d.largest, "largest", 0, "try messages up to this many `BYTES`; 0: the balancer's own limit, -1: none")
+	flagunit.Size(f, &d.largest, "largest", 0, "try messages up to this many `BYTES`; 0: the balancer's own limit, -1: none")
 	f.DurationVar(&d.expiryWarning, "expiry-warning", 30*24*time.Hour, "warn of certificates that expire within this time")
 	f.DurationVar(&d.timeout, "timeout", 10*time.Second, "how long each connection and each call may take; large messages three times as long")
 	f.StringVar(&d.blobs, "blobs", "", "examine this blob store and no balancer: a `LOCATION` as in the balancers' --blobs")

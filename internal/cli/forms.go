@@ -1,6 +1,8 @@
 package cli
 
 import (
+	"errors"
+	"math"
 	"regexp"
 	"strconv"
 	"strings"
@@ -10,6 +12,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"reparto/internal/core/parse"
+	"reparto/internal/host/flagunit"
 	"reparto/internal/host/location"
 )
 
@@ -26,9 +29,6 @@ var textReadings = map[string]reading{
 
 func lowerCase(s string) (string, error) { return strings.ToLower(strings.TrimSpace(s)), nil }
 
-// ofBytes matches the help of a flag that takes a size.
-var ofBytes = regexp.MustCompile(`(?i)\bbytes\b`)
-
 // readingOf returns the reading of a flag, or nil if it takes its text as it is.
 func readingOf(f *pflag.Flag) reading {
 	switch placeholder, _ := pflag.UnquoteUsage(f); f.Value.Type() {
@@ -38,14 +38,16 @@ func readingOf(f *pflag.Flag) reading {
 		return via(parse.Duration, time.Duration.String)
 	case "float64":
 		read := parse.Float
-		if strings.HasSuffix(f.Name, "rate") {
+		if flagunit.IsRate(f) {
 			read = parse.PerSecond
 		}
 		return via(read, func(n float64) string { return strconv.FormatFloat(n, 'g', -1, 64) })
 	case "int", "int64", "uint", "uint64":
 		read := func(s string) (int64, error) { return parse.Int(s, 64) }
-		if ofBytes.MatchString(f.Usage) {
+		if flagunit.IsSize(f) {
 			read = parse.Size
+		} else if flagunit.IsRate(f) {
+			read = wholePerSecond
 		}
 		return via(read, func(n int64) string { return strconv.FormatInt(n, 10) })
 	case "string":
@@ -55,6 +57,15 @@ func readingOf(f *pflag.Flag) reading {
 		return textReadings[f.Name]
 	}
 	return nil
+}
+
+// wholePerSecond reads a rate for a flag that takes no fractions.
+func wholePerSecond(typed string) (int64, error) {
+	rate, err := parse.PerSecond(typed)
+	if err == nil && (rate != math.Trunc(rate) || math.Abs(rate) > math.MaxInt32) {
+		err = errors.New("give a whole number of events a second, such as 10 or 10/s")
+	}
+	return int64(rate), err
 }
 
 func via[T any](read func(string) (T, error), format func(T) string) reading {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"reparto/internal/host/flagunit"
 	"reparto/internal/test/testkit"
 )
 
@@ -21,11 +22,12 @@ func printed(t *testing.T, name, value string) (all []string) {
 		c := &cobra.Command{Use: "prog", RunE: func(*cobra.Command, []string) error { return nil }}
 		f := c.Flags()
 		AddConfigFlags(f)
-		f.Int("attempts", 1, "how many")
-		f.Int64("largest", 1, "bytes in a payload")
+		f.Int("attempts", 1, "how many, whatever their bytes")
+		flagunit.Size(f, new(int64), "largest", 1, "of a payload")
 		f.Bool("quiet", true, "whether")
 		f.Duration("wait", 0, "how long")
-		f.Float64("caller-rate", 0, "tasks a second")
+		flagunit.Rate(f, new(float64), "caller-rate", 0, "tasks a second")
+		flagunit.Rate(f, new(int), "lines", 0, "a second")
 		f.String("store", "", "where")
 		f.String("tls-ca", "", "a PEM `FILE`")
 		f.String("note", "", "a text")
@@ -57,6 +59,7 @@ func TestRun_TypedForms_MeanTheSameAsFlagVariableAndKey(t *testing.T) {
 		{"attempts", "010", "attempts: 10 #"}, {"attempts", "1kB", "want a whole number"},
 		{"largest", "10MiB", "largest: 10485760 #"}, {"largest", "10 MB", "largest: 10000000 #"}, {"largest", "10M", "want 10MiB for"},
 		{"quiet", "off", "quiet: false #"}, {"quiet", "maybe", "want true or false"},
+		{"lines", "10/s", "lines: 10 #"}, {"lines", "30/min", "give a whole number"}, {"attempts", "1KiB", "invalid"},
 		{"wait", "1d 30m", "wait: 24h30m #"}, {"caller-rate", "30/min", "caller-rate: 0.5 #"},
 		{"store", "file:~/data", filepath.FromSlash("store: file:/home/u/data #")}, {"store", "POSTGRES://H/D", "store: postgres://H/D #"}, {"store", "file://d3", "two slashes"},
 		{"tls-ca", "~/ca.pem", filepath.FromSlash("tls-ca: /home/u/ca.pem #")}, {"note", "~/Yes", "note: ~/Yes #"},

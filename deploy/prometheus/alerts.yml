@@ -27,6 +27,15 @@ groups:
           summary: "Tasks wait for {{ $labels.instance }} itself ({{ $labels.kind }})"
           description: reparto doctor and the console's Problems say why, and what to do.
 
+      # The problems that have no alert of their own. Failed tasks have RepartoTasksFail, since one needs nobody at night.
+      - alert: RepartoProblem
+        expr: reparto_problems{severity="severe", area!~"pools|stalled|notifications|outbox", kind!~"store_fails|link_fails|tasks_failed"} > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has had the problem {{ $labels.kind }} for five minutes"
+          description: reparto doctor and the console's Problems say where, and what to do. docs/reference/problems.md lists the kinds.
+
       - alert: RepartoStoreDamaged
         expr: reparto_store_damage_total > 0
         labels: {severity: critical}
@@ -206,6 +215,22 @@ groups:
         annotations:
           summary: Over a fifth of the calls of {{ $labels.function }} time out
           description: Look for slow or stuck workers with reparto workers --function NAME. If there are none, add workers, or give the calls a longer timeout.
+
+      - alert: RepartoCallsRefused
+        expr: reparto_pool_problems{kind="refusing"} > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: A limit refuses most calls of {{ $labels.function }}
+          description: reparto doctor names the limit. Send fewer calls, add workers, or raise the limit.
+
+      - alert: RepartoServerDenies
+        expr: reparto_pool_problems{kind="denied"} > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: The servers of {{ $labels.function }} answer every request with 401 or 403
+          description: Check the key that the servers expect, and the --forward-token-file of their workers.
 
       - alert: RepartoFunctionFailing
         expr: reparto_pool_problems{kind="function_failing"} > 0

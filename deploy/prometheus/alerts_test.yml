@@ -359,3 +359,36 @@ tests:
             exp_annotations:
               summary: No relay can read the outbox
               description: The relays or their database are down. Committed tasks wait, and don't run.
+
+  - name: a limit, a server that denies, and problems with and without an alert of their own
+    interval: 1m
+    input_series:
+      - {series: 'reparto_pool_problems{instance="a",function="search",kind="refusing"}', values: 1x10}
+      - {series: 'reparto_pool_problems{instance="a",function="/http/llm",kind="denied"}', values: 1x10}
+      - {series: 'reparto_problems{instance="a",area="pools",kind="denied",severity="severe"}', values: 1x10}
+      - {series: 'reparto_problems{instance="a",area="queues",kind="queue_growing",severity="severe"}', values: 1x10}
+      - {series: 'reparto_problems{instance="a",area="queues",kind="paused",severity="minor"}', values: 1x10}
+      - {series: 'reparto_problems{instance="a",area="queues",kind="no_worker",severity="severe"}', values: 0x4 1x2 0x3}
+      - {series: 'reparto_problems{instance="a",area="tasks",kind="tasks_failed",severity="severe"}', values: 1x10}
+    alert_rule_test:
+      - eval_time: 7m
+        alertname: RepartoCallsRefused
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: a, function: search, kind: refusing}
+            exp_annotations:
+              summary: A limit refuses most calls of search
+              description: reparto doctor names the limit. Send fewer calls, add workers, or raise the limit.
+      - eval_time: 7m
+        alertname: RepartoServerDenies
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: a, function: /http/llm, kind: denied}
+            exp_annotations:
+              summary: The servers of /http/llm answer every request with 401 or 403
+              description: Check the key that the servers expect, and the --forward-token-file of their workers.
+      - eval_time: 7m
+        alertname: RepartoProblem
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: a, area: queues, kind: queue_growing}
+            exp_annotations:
+              summary: a has had the problem queue_growing for five minutes
+              description: reparto doctor and the console's Problems say where, and what to do. docs/reference/problems.md lists the kinds.

@@ -14,6 +14,7 @@ import (
 
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/api/admission"
+	"reparto/internal/api/detect"
 	"reparto/internal/api/textpeers"
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/engine/output"
@@ -71,6 +72,7 @@ type Admin struct {
 	*shared
 	backend AdminBackend
 	text    *textpeers.Inventory
+	monitor *detect.Monitor
 }
 
 // Schedules implements ScheduleService.
@@ -108,6 +110,10 @@ func New(b Backend, o Options) *Services {
 	s.Tasks.seal.store = b
 	s.Tasks.pipes = output.NewPipes(o.Account)
 	s.scheduler = scheduler.New(b, s.scheduledTask, o.Scheduler)
+	o.Neighbours.Nodes, o.Neighbours.LinkError = o.Nodes, o.LinkError
+	s.monitor = detect.New(detect.Options{
+		Balancer: b, Neighbours: o.Neighbours, Services: s, Payloads: o.Payloads, Schedules: s.scheduler.Stats, Log: o.Log,
+	})
 	s.serveOthers()
 	s.limitOwners()
 	return s

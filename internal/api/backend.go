@@ -8,6 +8,7 @@ import (
 	"reparto/internal/core/task"
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/engine/output"
+	"reparto/internal/engine/problem"
 	"reparto/internal/engine/scheduler"
 )
 
@@ -121,10 +122,11 @@ type Limiter interface {
 	Keys(function, prefix string, limit int) (keys []dispatch.KeyInfo, total int)
 }
 
-// Pools shows how the calls and workers of functions are doing; see dispatch.Dispatcher.
+// Pools shows how the calls and workers of functions are doing, and what is wrong; see dispatch.Dispatcher.
 type Pools interface {
 	Pool(function string, limit int) dispatch.Pool
-	PoolProblems() (all []dispatch.PoolProblem, more bool)
+	Facts() dispatch.Facts
+	Problems() *problem.Board
 }
 
 // Operator exposes administrative actions.

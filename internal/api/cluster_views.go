@@ -25,6 +25,7 @@ var (
 	drainCall     = clusterCall[*pb.DrainWorkerRequest, *pb.DrainWorkerResponse]{"DrainWorker", (*Admin).drainHere}
 
 	poolCall         = clusterCall[*pb.GetPoolRequest, *pb.GetPoolResponse]{"GetPool", (*Admin).ownPool}
+	problemsCall     = clusterCall[*pb.ListProblemsRequest, *pb.ListProblemsResponse]{"ListProblems", (*Admin).ownProblems}
 	poolProblemsCall = clusterCall[*pb.ListPoolProblemsRequest, *pb.ListPoolProblemsResponse]{
 		"ListPoolProblems", (*Admin).ownPoolProblems,
 	}
@@ -38,6 +39,7 @@ func (s *Admin) serveOthers() {
 		textPeersCall.serve(s)
 		drainCall.serve(s)
 		poolCall.serve(s)
+		problemsCall.serve(s)
 		poolProblemsCall.serve(s)
 	}
 }

@@ -5,12 +5,14 @@ import (
 	"context"
 	"slices"
 	"strings"
+	"time"
 
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/core/task"
 	"reparto/internal/engine/dispatch"
+	"reparto/internal/engine/problem"
 )
 
 // GetPool implements AdminService.
@@ -103,8 +105,7 @@ func (s *Admin) ListPoolProblems(ctx context.Context, req *pb.ListPoolProblemsRe
 		}
 		sum.Truncated = sum.Truncated || a.resp.GetTruncated()
 	}
-	kinds := dispatch.ProblemKinds()
-	placeOf := func(p *pb.PoolProblem) int { return slices.Index(kinds, dispatch.ProblemKind(p.GetKind())) }
+	placeOf := func(p *pb.PoolProblem) int { return problem.Kind(p.GetKind()).Place() }
 	slices.SortFunc(sum.Problems, func(a, b *pb.PoolProblem) int {
 		return cmp.Or(
 			cmp.Compare(placeOf(a), placeOf(b)), strings.Compare(a.GetFunction(), b.GetFunction()),
@@ -119,33 +120,36 @@ func (s *Admin) ListPoolProblems(ctx context.Context, req *pb.ListPoolProblemsRe
 }
 
 func (s *Admin) ownPoolProblems(*pb.ListPoolProblemsRequest) (*pb.ListPoolProblemsResponse, error) {
-	problems, more := s.backend.PoolProblems()
-	resp := &pb.ListPoolProblemsResponse{Truncated: more}
-	for i := range problems {
-		resp.Problems = append(resp.Problems, poolProblemToWire(&problems[i]))
+	facts, cut := s.monitor.List()
+	isOfPools := func(k problem.Kind) bool { return k.Row().Area == problem.PoolsArea }
+	resp := &pb.ListPoolProblemsResponse{Truncated: slices.ContainsFunc(cut, isOfPools)}
+	for i := range facts {
+		if isOfPools(facts[i].Kind) {
+			resp.Problems = append(resp.Problems, poolProblemToWire(&facts[i]))
+		}
 	}
 	return resp, nil
 }
 
-func poolProblemToWire(p *dispatch.PoolProblem) *pb.PoolProblem {
-	to := &pb.PoolProblem{
-		Kind: string(p.Kind), Function: p.Function, Problem: p.Trouble, Remedy: p.Remedy, Command: p.Command(),
-		LimitsInFile: p.LimitsInFile, LastError: recentErrorToWire(p.LastError),
+func poolProblemToWire(f *problem.Fact) *pb.PoolProblem {
+	duration := func(name string) *durationpb.Duration {
+		if d, has := f.Detail(name).(time.Duration); has {
+			return durationpb.New(d)
+		}
+		return nil
 	}
-	switch {
-	case p.Overloaded != nil:
-		w := p.Overloaded
-		to.Waited, to.CallerHungUp, to.MaxWait = durationpb.New(w.Waited), w.HungUp, durationpb.New(w.MaxWait)
-	case p.TooManySlots != nil:
-		w := p.TooManySlots
-		to.WorkerId, to.Slots, to.MaxWait = w.WorkerID, int32(w.Slots), durationpb.New(w.MaxWait)
-		to.TookAlone, to.TookLately = durationpb.New(w.Alone), durationpb.New(w.Lately)
-	case p.Unserved != nil:
-		to.Paused = p.Unserved.Paused
-	case p.ReachedMaxWait != nil:
-		to.MaxWait = durationpb.New(p.ReachedMaxWait.MaxWait)
-	case p.WorkerFailing != nil:
-		to.WorkerId = p.WorkerFailing.WorkerID
+	d := f.Describe()
+	workerID, _ := f.Detail("worker_id").(string)
+	slots, _ := f.Detail("slots").(int64)
+	to := &pb.PoolProblem{
+		Kind: string(f.Kind), Function: f.Function, WorkerId: cmp.Or(f.Subject, workerID), Slots: int32(slots),
+		Problem: d.Text, Remedy: d.Advice(), Command: commandOf(&d), LimitsInFile: d.FileKeys != nil,
+		Waited: duration("waited"), MaxWait: duration("max_wait"),
+		TookAlone: duration("took_alone"), TookLately: duration("took_lately"),
+		CallerHungUp: f.Detail("hung_up") == true, Paused: f.Detail("paused") == true,
+	}
+	if len(f.Errors) > 0 {
+		to.LastError = problemErrorToWire(f.Errors[0])
 	}
 	return to
 }

@@ -9,9 +9,11 @@ import (
 	"time"
 
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/metadata"
 
 	"reparto/gen/reason"
 	"reparto/internal/api/admission"
+	"reparto/internal/wire/feature"
 )
 
 // Refused is the code and reason of a refusal. All invalid fields share the reason
@@ -74,6 +76,9 @@ func (r *Refusals) count(ctx context.Context, in *sync.Map, err error, n int) {
 	cause, ok := errors.AsType[*refusal](err)
 	if !ok || cause.code == codes.Canceled || cause.code == codes.DeadlineExceeded {
 		return // the outcome of a task, or the caller's own cancellation
+	}
+	if cause.code == codes.InvalidArgument && len(metadata.ValueFromIncomingContext(ctx, feature.ProbeHeader)) > 0 {
+		return // doctor has asked for this refusal
 	}
 	key := Refused{cause.code, cause.reason}
 	if cause.field != "" && cause.reason != string(reason.PayloadTooLarge) {

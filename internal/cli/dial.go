@@ -95,6 +95,22 @@ func (p *Peer) AddFlags(f *pflag.FlagSet) {
 	p.addAccess(f)
 }
 
+// PeerArguments returns the flags of Peer.AddFlags that were set in f, as arguments for another command.
+func PeerArguments(f *pflag.FlagSet) (arguments []string) {
+	ofPeer := pflag.NewFlagSet("", pflag.ContinueOnError)
+	new(Peer).AddFlags(ofPeer)
+	ofPeer.VisitAll(func(unset *pflag.Flag) {
+		switch value := f.Lookup(unset.Name).Value.String(); {
+		case value == unset.DefValue:
+		case unset.NoOptDefVal == value:
+			arguments = append(arguments, "--"+unset.Name)
+		default:
+			arguments = append(arguments, "--"+unset.Name, value)
+		}
+	})
+	return arguments
+}
+
 // addAccess binds all flags except the address.
 func (p *Peer) addAccess(f *pflag.FlagSet) {
 	p.tls.AddFlags(f)

@@ -407,6 +407,10 @@ func (w *town) calls(theirs string) []row {
 			_, err := admin.GetPool(ctx, &pb.GetPoolRequest{Function: "idle"})
 			return err
 		}},
+		{"AdminService.ListProblems", func(ctx context.Context) error {
+			_, err := admin.ListProblems(ctx, &pb.ListProblemsRequest{})
+			return err
+		}},
 		{"AdminService.ListPoolProblems", func(ctx context.Context) error {
 			_, err := admin.ListPoolProblems(ctx, &pb.ListPoolProblemsRequest{})
 			return err

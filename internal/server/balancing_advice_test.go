@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"log/slog"
 	"regexp"
-	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -74,9 +73,6 @@ func TestOverloadWarnings_AdvisedCommand_CuresTheOverload(t *testing.T) {
 			}
 
 			b, args := namedBalancer(t, "a", Options{}), strings.Fields(advice[1])
-			if at := slices.Index(args, "N"); at >= 0 {
-				args[at] = "4"
-			}
 			var out strings.Builder
 			args = append(args, "--balancer", b.s.Addr().String())
 			if code := commands.Run(t.Context(), args, strings.NewReader(""), &out, &out); code != 0 {

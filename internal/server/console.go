@@ -10,13 +10,15 @@ import (
 	"reparto/internal/border/console"
 	"reparto/internal/border/httpport"
 	"reparto/internal/engine/dispatch"
+	"reparto/internal/engine/problem"
 )
 
 // newConsole returns the console, which makes its calls within this process.
 func (s *Server) newConsole() *console.Console {
 	o := console.Options{
 		Balancer: s.Addr().String(), Log: s.o.Log, TraceURL: s.o.HTTP.TraceURL, Sample: s.sample, Slots: s.dispatch.Slots, Health: s.consoleHealth,
-		TextPorts: s.o.servesText(),
+		CommandFlags: s.commandFlags,
+		TextPorts:    s.o.servesText(),
 		Connect: func(r *http.Request, token string) grpc.ClientConnInterface {
 			caller := httpport.CallerOf(r)
 			if token != "" {
@@ -43,7 +45,7 @@ func (s *Server) sample() console.Sample {
 	sample := console.Sample{Functions: make([]console.Reading, len(functions)), Partial: len(functions) == maxCharted}
 	all := &sample.All
 	for i, f := range functions {
-		sample.Functions[i] = console.Reading{Function: f.Name, Queued: f.Queued, Running: f.Running, Workers: f.Workers, Wait: f.Dispatch.P99, Run: f.Run.P99}
+		sample.Functions[i] = console.Reading{Function: f.Name, Queued: f.Queued, Running: f.Running, Wait: f.Dispatch.P99, Run: f.Run.P99}
 		addTotals(&sample.Functions[i], &dispatch.Measure{Totals: f.Totals})
 		all.Wait, all.Run = max(all.Wait, f.Dispatch.P99), max(all.Run, f.Run.P99)
 	}
@@ -82,7 +84,7 @@ func addTotals(r *console.Reading, m *dispatch.Measure) {
 	r.RevivedExpired += t.RevivedExpired
 }
 
-// consoleHealth returns what the consoles of other balancers show of this one.
+// consoleHealth returns what the consoles of 0.11.0 show of this balancer.
 func (s *Server) consoleHealth() console.Health {
 	info := s.dispatch.Info()
 	h := console.Health{Draining: info.Draining}
@@ -94,6 +96,12 @@ func (s *Server) consoleHealth() console.Health {
 	}
 	if err := s.LinkError(); err != nil {
 		h.LinkError = err.Error()
+	}
+	facts, _ := s.dispatch.Problems().List()
+	for _, f := range facts {
+		if f.Kind == problem.NoWorker || f.Kind == problem.Stranded {
+			h.Unserved = append(h.Unserved, f.Function)
+		}
 	}
 	return h
 }

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"reparto/internal/engine/problem"
 	"reparto/internal/store/memory"
 	"reparto/internal/test/testkit"
 	"reparto/internal/test/testkit/servers"
@@ -69,7 +70,7 @@ func TestStoreLink_MemberWithoutIt_IsReportedUntilItLeaves(t *testing.T) {
 		a := at.linked("a", member("a", StoreLink))
 		at.linked("b", member("b", StoreLink))
 		old := at.balancer("old", member("old", ""))
-		time.Sleep(2 * joinPatience)
+		time.Sleep(2 * problem.Link.Row().Delay)
 		log.WaitFor(t, `not on its link.*balancers=old .*--link store`)
 		if all := a.s.dispatch.Info().Stalls; len(all) != 1 || !strings.HasSuffix(all[0].Problem, ": old") {
 			t.Errorf("the stalls are %+v", all)

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"reparto/internal/engine/stall"
+	"reparto/internal/engine/problem"
 	"reparto/internal/store/postgres"
 	"reparto/internal/wire/loop"
 )
@@ -16,20 +16,16 @@ const notificationsInterval = 5 * time.Second
 // when ctx ends.
 func (s *Server) watchNotifications(ctx context.Context) {
 	var before postgres.NotificationQueue
-	for reported := false; loop.Sleep(ctx, notificationsInterval); {
+	for loop.Sleep(ctx, notificationsInterval) {
 		now, err := s.postgres.NotificationQueue(ctx)
 		if err != nil { // no log line, since the dispatcher already reports an outage of the database
 			continue
 		}
-		stuck := before.BackedUp() && now.Usage >= before.Usage
-		var stalls []stall.Stall
-		if stuck {
-			stalls = append(stalls, stall.Stall{Problem: now.Problem(), Remedy: postgres.NotificationRemedy})
+		var facts []problem.Fact
+		if before.BackedUp() && now.Usage >= before.Usage {
+			facts = append(facts, problem.Fact{Details: problem.Details(now.Details()...)})
 		}
-		s.dispatch.Stalls().Set(stall.Notifications, stalls...)
-		if stuck && !reported {
-			s.o.Log.Warn(now.Problem(), "do", postgres.NotificationRemedy)
-		}
-		before, reported = now, stuck
+		s.dispatch.Problems().Set(problem.Notifications, facts...)
+		before = now
 	}
 }

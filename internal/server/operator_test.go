@@ -62,7 +62,7 @@ func (b *linked) relay(outside net.Conn) {
 	answers.Wait()
 }
 
-// doctorFinds examines a balancer of a site, and returns the findings of one check.
+// doctorFinds examines a balancer of a site, and returns the findings of one check, or all for "".
 func (b *linked) doctorFinds(check string) []doctor.Finding {
 	b.t.Helper()
 	report, err := doctor.Examine(b.t.Context(), doctor.Options{
@@ -76,5 +76,5 @@ func (b *linked) doctorFinds(check string) []doctor.Finding {
 	if err != nil || report.Failed() {
 		b.t.Fatalf("doctor has failed: %v: %+v", err, report)
 	}
-	return slices.DeleteFunc(report.Findings, func(f doctor.Finding) bool { return f.Check != check })
+	return slices.DeleteFunc(report.Findings, func(f doctor.Finding) bool { return check != "" && f.Check != check })
 }

@@ -91,7 +91,7 @@ func (s *Server) openRelay(ctx context.Context) error {
 	}}
 	o := outbox.Options{
 		Lend: s.postgres.Lend, Poll: outboxPoll, Written: written, Log: s.o.Log.With("part", "outbox"),
-		Stalls: s.dispatch.Stalls(),
+		Problems: s.dispatch.Problems(),
 	}
 	if s.o.replacedAsOne() {
 		s.relay.turn = newOutboxTurn(o.Log, s.cluster.Mail(), func() bool { return s.dispatch.Info().Sessions > 0 })
@@ -143,11 +143,8 @@ func (s *Server) runRelay(ctx context.Context) (wait func()) {
 		if s.relay.turn != nil {
 			running.Go(func() { s.relay.turn.run(ctx) })
 		}
-		if s.link == nil {
-			running.Go(func() { s.watchStranded(ctx) })
-		}
 	} else if s.postgres != nil {
-		running.Go(func() { unrelayed{s.o.Log, s.postgres, s.dispatch.Stalls()}.watch(ctx) })
+		running.Go(func() { unrelayed{s.postgres, s.dispatch.Problems()}.watch(ctx) })
 	}
 	return running.Wait
 }

@@ -95,14 +95,14 @@ func (b *linked) wantProblems(kinds ...string) []*pb.PoolProblem {
 	return problems
 }
 
-// follow runs the command of a problem. The pools of these tests run four calls at once.
+// follow runs the command of a problem.
 func (b *linked) follow(p *pb.PoolProblem) {
 	b.t.Helper()
 	args, isOurs := strings.CutPrefix(p.GetCommand(), "reparto ")
 	if !isOurs || !strings.Contains(p.GetRemedy(), p.GetCommand()) {
 		b.t.Fatalf("the problem has no command: %v", p)
 	}
-	b.command(strings.Fields(strings.Replace(args, " N ", " 4 ", 1))...)
+	b.command(strings.Fields(args)...)
 }
 
 // slotsOfOverloads has the slots with which workOneAtATime shows each kind of overload.
@@ -162,7 +162,7 @@ func TestPoolProblems_OverloadWithLimitsInFile_IsCuredByItsKeys(t *testing.T) {
 					if keys == nil || p.GetCommand() != "" || !p.GetLimitsInFile() {
 						t.Fatalf("want keys for the file, and no command: %v", p)
 					}
-					writeLimits(strings.Replace(keys[1], " N,", " 4,", 1))
+					writeLimits(keys[1])
 				})
 			})
 		})
@@ -221,7 +221,7 @@ func TestPoolProblems_BadInput_IsNone(t *testing.T) {
 		if _, failed := b.callEvery(503 * time.Millisecond).nextMinute(); failed < 100 {
 			t.Fatalf("only %d calls were rejected", failed)
 		}
-		b.wantProblems()
+		b.wantListed()
 	})
 }
 
@@ -237,12 +237,12 @@ func TestPoolProblems_RollingDeploy_IsNone(t *testing.T) {
 			b.command("drain", fmt.Sprint("old-", i))
 			for range 10 {
 				time.Sleep(time.Second)
-				b.wantProblems()
+				b.wantListed()
 			}
 			b.workAs(fmt.Sprint("new-", i), taking(time.Second), 2)
 		}
 		calls.nextMinute()
-		b.wantProblems()
+		b.wantListed()
 		if failed := calls.failed.Load(); failed > 0 {
 			t.Errorf("%d calls have failed", failed)
 		}

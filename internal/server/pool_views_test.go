@@ -130,7 +130,7 @@ func TestListPoolProblems_TwoBalancers_NamesTheBalancerOfEach(t *testing.T) {
 		if p := a.wantProblems("worker_failing")[0]; p.GetWorkerId() != "worst" || p.GetNode() != "b" {
 			t.Errorf("the problem is %v", p)
 		}
-		if said := a.doctorFinds("pools")[0].Said; !strings.HasPrefix(said, "f, worker worst, at b: ") {
+		if said := a.doctorFinds("pools")[0].Said; !strings.HasPrefix(said, "at b: worst is failing") {
 			t.Errorf("doctor says %q", said)
 		}
 	})

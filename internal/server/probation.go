@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"reparto/internal/engine/stall"
+	"reparto/internal/engine/problem"
 	"reparto/internal/wire/loop"
 )
 
@@ -17,11 +17,6 @@ const (
 	// gets to do.
 	probationOfRepeats = time.Minute
 )
-
-var restartStall = stall.Stall{
-	Problem: "this balancer keeps restarting, and after each start its running tasks wait for their workers again",
-	Remedy:  "find out why its process ends, or start another one, which will take the tasks over",
-}
 
 // passProbation waits until a newly started balancer counts as stable, and records that in the store. It returns early
 // if ctx ends. A balancer that is not yet stable is on probation. If it crashes on probation and restarts, it assumes
@@ -43,15 +38,15 @@ var restartStall = stall.Stall{
 // A balancer that starts after a crash on probation also warns operators that it keeps restarting. The warning lasts
 // while the balancer waits for the workers: until 3 s in case 2, and until 20 s in case 3.
 func (s *Server) passProbation(ctx context.Context) {
-	window, stalls := s.dispatch.Limits().ClaimWindow, s.dispatch.Stalls()
+	window, problems := s.dispatch.Limits().ClaimWindow, s.dispatch.Problems()
 	waitsAgain := s.postgres.FailedProbation() && !s.nobodyClaims()
 	for loop.Sleep(ctx, probationStep) {
 		info := s.dispatch.Info()
 		awaitsClaims := info.Unclaimed > 0 && info.Uptime < window
 		if waitsAgain && awaitsClaims {
-			stalls.Set(stall.Restarts, restartStall)
+			problems.Set(problem.Restarts, problem.Fact{})
 		} else {
-			stalls.Set(stall.Restarts)
+			problems.Set(problem.Restarts)
 		}
 		passed := info.Unclaimed == 0 || info.Uptime >= window+probationOfRepeats
 		// On an error, try again; the cluster's heartbeats already report an outage of the store.

@@ -1,36 +1,30 @@
 package server
 
 import (
-	"context"
-	"log/slog"
-	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"reparto/internal/test/testkit"
+	"reparto/internal/engine/problem"
 )
 
-func TestStarvation_OnlyLateBesideManyHandlers_WarnsOnce(t *testing.T) {
+func TestStarvation_OnlyLateBesideManyHandlers_IsAProblemForAMinute(t *testing.T) {
 	for _, c := range []struct {
-		handlers, warnings int
-		delay              time.Duration
+		handlers, problems int
+		woken, delay       time.Duration
 	}{
-		{handlers: 512, delay: time.Second, warnings: 1},
+		{handlers: 512, delay: time.Second, problems: 1},
+		{handlers: 512, woken: time.Second, problems: 1},
 		{handlers: 512, delay: time.Millisecond},
 		{handlers: 16, delay: time.Second},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-			defer cancel()
-			var log testkit.Output
-			starvation{
-				log:      log.Logger(slog.LevelWarn),
-				handlers: func() int { return c.handlers },
-				yield:    func() { time.Sleep(c.delay) },
-			}.watch(ctx)
-			if strings.Count(log.String(), "Slots") != c.warnings {
-				t.Errorf("%+v: the log is %q", c, &log)
+			var board problem.Board
+			starvation{&board, func() int { return c.handlers }, func() { time.Sleep(c.delay) }}.check(c.woken)
+			atOnce, _ := board.List()
+			time.Sleep(time.Minute)
+			if later, _ := board.List(); len(atOnce) != c.problems || len(later) > 0 {
+				t.Errorf("%+v: the problems are %+v, and a minute later %+v", c, atOnce, later)
 			}
 		})
 	}

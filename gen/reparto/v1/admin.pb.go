@@ -1563,6 +1563,554 @@ func (x *CallRates) GetCancelled() float64 {
 	return 0
 }
 
+type ListProblemsRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Ask all balancers that share the store.
+	Cluster       bool `protobuf:"varint,20,opt,name=cluster,proto3" json:"cluster,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListProblemsRequest) Reset() {
+	*x = ListProblemsRequest{}
+	mi := &file_reparto_v1_admin_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListProblemsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListProblemsRequest) ProtoMessage() {}
+
+func (x *ListProblemsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_reparto_v1_admin_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListProblemsRequest.ProtoReflect.Descriptor instead.
+func (*ListProblemsRequest) Descriptor() ([]byte, []int) {
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *ListProblemsRequest) GetCluster() bool {
+	if x != nil {
+		return x.Cluster
+	}
+	return false
+}
+
+type ListProblemsResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// By kind, then by function and subject. At most 100 of a kind for each balancer.
+	Problems []*Problem `protobuf:"bytes,1,rep,name=problems,proto3" json:"problems,omitempty"`
+	// The areas that may have further problems. An empty `problems` means none only if this is empty
+	// too, and `coverage` lacks no balancer.
+	Unchecked []*UncheckedArea `protobuf:"bytes,2,rep,name=unchecked,proto3" json:"unchecked,omitempty"`
+	// The failed tasks that the store keeps for a retry, however old, and each run once. It is a lower
+	// bound unless `failed_tasks_exact` is set.
+	FailedTasks      int64 `protobuf:"varint,3,opt,name=failed_tasks,json=failedTasks,proto3" json:"failed_tasks,omitempty"`
+	FailedTasksExact bool  `protobuf:"varint,4,opt,name=failed_tasks_exact,json=failedTasksExact,proto3" json:"failed_tasks_exact,omitempty"`
+	// Absent if the balancer works alone.
+	Coverage      *Coverage `protobuf:"bytes,20,opt,name=coverage,proto3" json:"coverage,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListProblemsResponse) Reset() {
+	*x = ListProblemsResponse{}
+	mi := &file_reparto_v1_admin_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListProblemsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListProblemsResponse) ProtoMessage() {}
+
+func (x *ListProblemsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_reparto_v1_admin_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListProblemsResponse.ProtoReflect.Descriptor instead.
+func (*ListProblemsResponse) Descriptor() ([]byte, []int) {
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *ListProblemsResponse) GetProblems() []*Problem {
+	if x != nil {
+		return x.Problems
+	}
+	return nil
+}
+
+func (x *ListProblemsResponse) GetUnchecked() []*UncheckedArea {
+	if x != nil {
+		return x.Unchecked
+	}
+	return nil
+}
+
+func (x *ListProblemsResponse) GetFailedTasks() int64 {
+	if x != nil {
+		return x.FailedTasks
+	}
+	return 0
+}
+
+func (x *ListProblemsResponse) GetFailedTasksExact() bool {
+	if x != nil {
+		return x.FailedTasksExact
+	}
+	return false
+}
+
+func (x *ListProblemsResponse) GetCoverage() *Coverage {
+	if x != nil {
+		return x.Coverage
+	}
+	return nil
+}
+
+// UncheckedArea is an area whose problems could not all be found.
+type UncheckedArea struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// As in Problem.
+	Area string `protobuf:"bytes,1,opt,name=area,proto3" json:"area,omitempty"`
+	// Why it could not be examined. Empty: it has too many entries.
+	Error         string `protobuf:"bytes,2,opt,name=error,proto3" json:"error,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *UncheckedArea) Reset() {
+	*x = UncheckedArea{}
+	mi := &file_reparto_v1_admin_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UncheckedArea) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UncheckedArea) ProtoMessage() {}
+
+func (x *UncheckedArea) ProtoReflect() protoreflect.Message {
+	mi := &file_reparto_v1_admin_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UncheckedArea.ProtoReflect.Descriptor instead.
+func (*UncheckedArea) Descriptor() ([]byte, []int) {
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *UncheckedArea) GetArea() string {
+	if x != nil {
+		return x.Area
+	}
+	return ""
+}
+
+func (x *UncheckedArea) GetError() string {
+	if x != nil {
+		return x.Error
+	}
+	return ""
+}
+
+// Problem is something that is wrong. It is listed until it is over.
+type Problem struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The manual lists the kinds in reference/problems.md. Later versions may add others.
+	Kind string `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
+	// The group of its kind, which is also the name of the check of `reparto doctor`.
+	Area string `protobuf:"bytes,2,opt,name=area,proto3" json:"area,omitempty"`
+	// "severe": someone must act. "minor": it may be intended, or pass by itself. "harmless": it only
+	// explains why something waits.
+	Severity string `protobuf:"bytes,3,opt,name=severity,proto3" json:"severity,omitempty"`
+	// The function that it concerns; empty: any.
+	Function string `protobuf:"bytes,4,opt,name=function,proto3" json:"function,omitempty"`
+	// The worker, schedule, task or other balancer that it concerns, as its kind says; else empty.
+	Subject string `protobuf:"bytes,5,opt,name=subject,proto3" json:"subject,omitempty"`
+	// How long the balancer has seen it.
+	Age *durationpb.Duration `protobuf:"bytes,6,opt,name=age,proto3" json:"age,omitempty"`
+	// What is wrong and what to do, for people. `remedy` leads up to `command` or `file_keys`.
+	Problem string `protobuf:"bytes,7,opt,name=problem,proto3" json:"problem,omitempty"`
+	Remedy  string `protobuf:"bytes,8,opt,name=remedy,proto3" json:"remedy,omitempty"`
+	// A command for a POSIX shell; empty if there is none. It has no flags that say how to reach the
+	// balancer. `arguments` has its words after "reparto", without quotes.
+	Command   string   `protobuf:"bytes,9,opt,name=command,proto3" json:"command,omitempty"`
+	Arguments []string `protobuf:"bytes,10,rep,name=arguments,proto3" json:"arguments,omitempty"`
+	// In place of `command`, if the file of --functions has the function's limits: the lines to set there.
+	FileKeys []string `protobuf:"bytes,11,rep,name=file_keys,json=fileKeys,proto3" json:"file_keys,omitempty"`
+	// The values in `problem`, under the names that they have in the log.
+	Details []*ProblemDetail `protobuf:"bytes,12,rep,name=details,proto3" json:"details,omitempty"`
+	// Examples of errors, the latest first.
+	Errors []*ProblemError `protobuf:"bytes,13,rep,name=errors,proto3" json:"errors,omitempty"`
+	// With `cluster`: the balancer that has it. Empty if it concerns all.
+	Node          string `protobuf:"bytes,20,opt,name=node,proto3" json:"node,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Problem) Reset() {
+	*x = Problem{}
+	mi := &file_reparto_v1_admin_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Problem) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Problem) ProtoMessage() {}
+
+func (x *Problem) ProtoReflect() protoreflect.Message {
+	mi := &file_reparto_v1_admin_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Problem.ProtoReflect.Descriptor instead.
+func (*Problem) Descriptor() ([]byte, []int) {
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *Problem) GetKind() string {
+	if x != nil {
+		return x.Kind
+	}
+	return ""
+}
+
+func (x *Problem) GetArea() string {
+	if x != nil {
+		return x.Area
+	}
+	return ""
+}
+
+func (x *Problem) GetSeverity() string {
+	if x != nil {
+		return x.Severity
+	}
+	return ""
+}
+
+func (x *Problem) GetFunction() string {
+	if x != nil {
+		return x.Function
+	}
+	return ""
+}
+
+func (x *Problem) GetSubject() string {
+	if x != nil {
+		return x.Subject
+	}
+	return ""
+}
+
+func (x *Problem) GetAge() *durationpb.Duration {
+	if x != nil {
+		return x.Age
+	}
+	return nil
+}
+
+func (x *Problem) GetProblem() string {
+	if x != nil {
+		return x.Problem
+	}
+	return ""
+}
+
+func (x *Problem) GetRemedy() string {
+	if x != nil {
+		return x.Remedy
+	}
+	return ""
+}
+
+func (x *Problem) GetCommand() string {
+	if x != nil {
+		return x.Command
+	}
+	return ""
+}
+
+func (x *Problem) GetArguments() []string {
+	if x != nil {
+		return x.Arguments
+	}
+	return nil
+}
+
+func (x *Problem) GetFileKeys() []string {
+	if x != nil {
+		return x.FileKeys
+	}
+	return nil
+}
+
+func (x *Problem) GetDetails() []*ProblemDetail {
+	if x != nil {
+		return x.Details
+	}
+	return nil
+}
+
+func (x *Problem) GetErrors() []*ProblemError {
+	if x != nil {
+		return x.Errors
+	}
+	return nil
+}
+
+func (x *Problem) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+// ProblemDetail is a value that describes a Problem.
+type ProblemDetail struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// Types that are valid to be assigned to Value:
+	//
+	//	*ProblemDetail_Text
+	//	*ProblemDetail_Number
+	//	*ProblemDetail_Duration
+	//	*ProblemDetail_Flag
+	Value         isProblemDetail_Value `protobuf_oneof:"value"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ProblemDetail) Reset() {
+	*x = ProblemDetail{}
+	mi := &file_reparto_v1_admin_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ProblemDetail) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ProblemDetail) ProtoMessage() {}
+
+func (x *ProblemDetail) ProtoReflect() protoreflect.Message {
+	mi := &file_reparto_v1_admin_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ProblemDetail.ProtoReflect.Descriptor instead.
+func (*ProblemDetail) Descriptor() ([]byte, []int) {
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *ProblemDetail) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *ProblemDetail) GetValue() isProblemDetail_Value {
+	if x != nil {
+		return x.Value
+	}
+	return nil
+}
+
+func (x *ProblemDetail) GetText() string {
+	if x != nil {
+		if x, ok := x.Value.(*ProblemDetail_Text); ok {
+			return x.Text
+		}
+	}
+	return ""
+}
+
+func (x *ProblemDetail) GetNumber() int64 {
+	if x != nil {
+		if x, ok := x.Value.(*ProblemDetail_Number); ok {
+			return x.Number
+		}
+	}
+	return 0
+}
+
+func (x *ProblemDetail) GetDuration() *durationpb.Duration {
+	if x != nil {
+		if x, ok := x.Value.(*ProblemDetail_Duration); ok {
+			return x.Duration
+		}
+	}
+	return nil
+}
+
+func (x *ProblemDetail) GetFlag() bool {
+	if x != nil {
+		if x, ok := x.Value.(*ProblemDetail_Flag); ok {
+			return x.Flag
+		}
+	}
+	return false
+}
+
+type isProblemDetail_Value interface {
+	isProblemDetail_Value()
+}
+
+type ProblemDetail_Text struct {
+	Text string `protobuf:"bytes,2,opt,name=text,proto3,oneof"`
+}
+
+type ProblemDetail_Number struct {
+	Number int64 `protobuf:"varint,3,opt,name=number,proto3,oneof"`
+}
+
+type ProblemDetail_Duration struct {
+	Duration *durationpb.Duration `protobuf:"bytes,4,opt,name=duration,proto3,oneof"`
+}
+
+type ProblemDetail_Flag struct {
+	Flag bool `protobuf:"varint,5,opt,name=flag,proto3,oneof"`
+}
+
+func (*ProblemDetail_Text) isProblemDetail_Value() {}
+
+func (*ProblemDetail_Number) isProblemDetail_Value() {}
+
+func (*ProblemDetail_Duration) isProblemDetail_Value() {}
+
+func (*ProblemDetail_Flag) isProblemDetail_Value() {}
+
+// ProblemError stands for some similar errors.
+type ProblemError struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Last  *RecentError           `protobuf:"bytes,1,opt,name=last,proto3" json:"last,omitempty"`
+	// 0 if they are not counted.
+	Count int64 `protobuf:"varint,2,opt,name=count,proto3" json:"count,omitempty"`
+	// The stored task that had the last one, and its step; empty for the errors of a pool.
+	TaskId string `protobuf:"bytes,3,opt,name=task_id,json=taskId,proto3" json:"task_id,omitempty"`
+	Step   string `protobuf:"bytes,4,opt,name=step,proto3" json:"step,omitempty"`
+	// When the last one was, by the balancer's clock.
+	Time          *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=time,proto3" json:"time,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ProblemError) Reset() {
+	*x = ProblemError{}
+	mi := &file_reparto_v1_admin_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ProblemError) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ProblemError) ProtoMessage() {}
+
+func (x *ProblemError) ProtoReflect() protoreflect.Message {
+	mi := &file_reparto_v1_admin_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ProblemError.ProtoReflect.Descriptor instead.
+func (*ProblemError) Descriptor() ([]byte, []int) {
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{16}
+}
+
+func (x *ProblemError) GetLast() *RecentError {
+	if x != nil {
+		return x.Last
+	}
+	return nil
+}
+
+func (x *ProblemError) GetCount() int64 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
+func (x *ProblemError) GetTaskId() string {
+	if x != nil {
+		return x.TaskId
+	}
+	return ""
+}
+
+func (x *ProblemError) GetStep() string {
+	if x != nil {
+		return x.Step
+	}
+	return ""
+}
+
+func (x *ProblemError) GetTime() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Time
+	}
+	return nil
+}
+
 type ListPoolProblemsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Ask all balancers that share the store.
@@ -1573,7 +2121,7 @@ type ListPoolProblemsRequest struct {
 
 func (x *ListPoolProblemsRequest) Reset() {
 	*x = ListPoolProblemsRequest{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[11]
+	mi := &file_reparto_v1_admin_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1585,7 +2133,7 @@ func (x *ListPoolProblemsRequest) String() string {
 func (*ListPoolProblemsRequest) ProtoMessage() {}
 
 func (x *ListPoolProblemsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[11]
+	mi := &file_reparto_v1_admin_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1598,7 +2146,7 @@ func (x *ListPoolProblemsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListPoolProblemsRequest.ProtoReflect.Descriptor instead.
 func (*ListPoolProblemsRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{11}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ListPoolProblemsRequest) GetCluster() bool {
@@ -1622,7 +2170,7 @@ type ListPoolProblemsResponse struct {
 
 func (x *ListPoolProblemsResponse) Reset() {
 	*x = ListPoolProblemsResponse{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[12]
+	mi := &file_reparto_v1_admin_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1634,7 +2182,7 @@ func (x *ListPoolProblemsResponse) String() string {
 func (*ListPoolProblemsResponse) ProtoMessage() {}
 
 func (x *ListPoolProblemsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[12]
+	mi := &file_reparto_v1_admin_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1647,7 +2195,7 @@ func (x *ListPoolProblemsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListPoolProblemsResponse.ProtoReflect.Descriptor instead.
 func (*ListPoolProblemsResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{12}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ListPoolProblemsResponse) GetProblems() []*PoolProblem {
@@ -1682,7 +2230,9 @@ type PoolProblem struct {
 	//	"function_failing": tasks keep failing, and no worker succeeds.
 	//	"worker_failing": see Worker.failing_functions.
 	//	"unserved": calls are lost because the function is paused, or has no worker.
-	//	"timeouts": over a fifth of the calls time out, and none of the above explains that.
+	//	"timeouts": over a fifth of the calls time out, and no other kind explains that.
+	//	"refusing": a limit or a full queue refuses most calls.
+	//	"denied": the HTTP servers of the function answer every request with 401 or 403.
 	Kind     string `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
 	Function string `protobuf:"bytes,2,opt,name=function,proto3" json:"function,omitempty"`
 	// For "worker_failing" that worker, and for "too_many_slots" one of them.
@@ -1690,8 +2240,7 @@ type PoolProblem struct {
 	// What is wrong and what to do, for people.
 	Problem string `protobuf:"bytes,4,opt,name=problem,proto3" json:"problem,omitempty"`
 	Remedy  string `protobuf:"bytes,5,opt,name=remedy,proto3" json:"remedy,omitempty"`
-	// The command in `remedy`, for a POSIX shell; empty if it has none. For "too_many_slots", replace
-	// N by the number of calls that all workers really run at once.
+	// The command in `remedy`, for a POSIX shell; empty if it has none.
 	Command string `protobuf:"bytes,6,opt,name=command,proto3" json:"command,omitempty"`
 	// For "overloaded": how long a late call has waited, and whether its caller hung up before its timeout.
 	Waited       *durationpb.Duration `protobuf:"bytes,7,opt,name=waited,proto3" json:"waited,omitempty"`
@@ -1704,7 +2253,7 @@ type PoolProblem struct {
 	MaxWait *durationpb.Duration `protobuf:"bytes,12,opt,name=max_wait,json=maxWait,proto3" json:"max_wait,omitempty"`
 	// The file of --functions has the function's limits, so no command can change them.
 	LimitsInFile bool `protobuf:"varint,13,opt,name=limits_in_file,json=limitsInFile,proto3" json:"limits_in_file,omitempty"`
-	// For "worker_failing" and "function_failing"; absent if it is no longer kept.
+	// For "worker_failing", "function_failing" and "refusing"; absent if it is no longer kept.
 	LastError *RecentError `protobuf:"bytes,14,opt,name=last_error,json=lastError,proto3" json:"last_error,omitempty"`
 	// For "unserved": the function is paused.
 	Paused bool `protobuf:"varint,15,opt,name=paused,proto3" json:"paused,omitempty"`
@@ -1716,7 +2265,7 @@ type PoolProblem struct {
 
 func (x *PoolProblem) Reset() {
 	*x = PoolProblem{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[13]
+	mi := &file_reparto_v1_admin_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1728,7 +2277,7 @@ func (x *PoolProblem) String() string {
 func (*PoolProblem) ProtoMessage() {}
 
 func (x *PoolProblem) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[13]
+	mi := &file_reparto_v1_admin_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1741,7 +2290,7 @@ func (x *PoolProblem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PoolProblem.ProtoReflect.Descriptor instead.
 func (*PoolProblem) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{13}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *PoolProblem) GetKind() string {
@@ -1874,7 +2423,7 @@ type Running struct {
 
 func (x *Running) Reset() {
 	*x = Running{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[14]
+	mi := &file_reparto_v1_admin_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1886,7 +2435,7 @@ func (x *Running) String() string {
 func (*Running) ProtoMessage() {}
 
 func (x *Running) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[14]
+	mi := &file_reparto_v1_admin_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1899,7 +2448,7 @@ func (x *Running) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Running.ProtoReflect.Descriptor instead.
 func (*Running) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{14}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Running) GetTaskId() string {
@@ -1967,7 +2516,7 @@ type ListFunctionsRequest struct {
 
 func (x *ListFunctionsRequest) Reset() {
 	*x = ListFunctionsRequest{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[15]
+	mi := &file_reparto_v1_admin_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1979,7 +2528,7 @@ func (x *ListFunctionsRequest) String() string {
 func (*ListFunctionsRequest) ProtoMessage() {}
 
 func (x *ListFunctionsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[15]
+	mi := &file_reparto_v1_admin_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1992,7 +2541,7 @@ func (x *ListFunctionsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListFunctionsRequest.ProtoReflect.Descriptor instead.
 func (*ListFunctionsRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{15}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ListFunctionsRequest) GetPageSize() int32 {
@@ -2031,7 +2580,7 @@ type ListFunctionsResponse struct {
 
 func (x *ListFunctionsResponse) Reset() {
 	*x = ListFunctionsResponse{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[16]
+	mi := &file_reparto_v1_admin_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2043,7 +2592,7 @@ func (x *ListFunctionsResponse) String() string {
 func (*ListFunctionsResponse) ProtoMessage() {}
 
 func (x *ListFunctionsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[16]
+	mi := &file_reparto_v1_admin_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2056,7 +2605,7 @@ func (x *ListFunctionsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListFunctionsResponse.ProtoReflect.Descriptor instead.
 func (*ListFunctionsResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{16}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ListFunctionsResponse) GetFunctions() []*Function {
@@ -2132,14 +2681,17 @@ type Function struct {
 	// Those of `queued` that wait for a limit of the function or of their key.
 	Limited int64 `protobuf:"varint,32,opt,name=limited,proto3" json:"limited,omitempty"`
 	// Means of the last minute; absent if the function has had no call.
-	Calls         *CallRates `protobuf:"bytes,33,opt,name=calls,proto3" json:"calls,omitempty"`
+	Calls *CallRates `protobuf:"bytes,33,opt,name=calls,proto3" json:"calls,omitempty"`
+	// What its HTTP servers have answered in the last minute, in order of status. `calls` counts a
+	// whole answer as a success, also one with an error of the client.
+	HttpStatuses  []*HttpStatusCount `protobuf:"bytes,34,rep,name=http_statuses,json=httpStatuses,proto3" json:"http_statuses,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Function) Reset() {
 	*x = Function{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[17]
+	mi := &file_reparto_v1_admin_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2151,7 +2703,7 @@ func (x *Function) String() string {
 func (*Function) ProtoMessage() {}
 
 func (x *Function) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[17]
+	mi := &file_reparto_v1_admin_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2164,7 +2716,7 @@ func (x *Function) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Function.ProtoReflect.Descriptor instead.
 func (*Function) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{17}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Function) GetName() string {
@@ -2335,6 +2887,67 @@ func (x *Function) GetCalls() *CallRates {
 	return nil
 }
 
+func (x *Function) GetHttpStatuses() []*HttpStatusCount {
+	if x != nil {
+		return x.HttpStatuses
+	}
+	return nil
+}
+
+// HttpStatusCount counts the answers with one HTTP status.
+type HttpStatusCount struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// 0 stands for all statuses beyond the first eight.
+	Status        int32 `protobuf:"varint,1,opt,name=status,proto3" json:"status,omitempty"`
+	Count         int64 `protobuf:"varint,2,opt,name=count,proto3" json:"count,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *HttpStatusCount) Reset() {
+	*x = HttpStatusCount{}
+	mi := &file_reparto_v1_admin_proto_msgTypes[24]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *HttpStatusCount) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*HttpStatusCount) ProtoMessage() {}
+
+func (x *HttpStatusCount) ProtoReflect() protoreflect.Message {
+	mi := &file_reparto_v1_admin_proto_msgTypes[24]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use HttpStatusCount.ProtoReflect.Descriptor instead.
+func (*HttpStatusCount) Descriptor() ([]byte, []int) {
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{24}
+}
+
+func (x *HttpStatusCount) GetStatus() int32 {
+	if x != nil {
+		return x.Status
+	}
+	return 0
+}
+
+func (x *HttpStatusCount) GetCount() int64 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
 // Latency summarises a set of durations. The quantiles are at most a tenth too high.
 type Latency struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -2347,7 +2960,7 @@ type Latency struct {
 
 func (x *Latency) Reset() {
 	*x = Latency{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[18]
+	mi := &file_reparto_v1_admin_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2359,7 +2972,7 @@ func (x *Latency) String() string {
 func (*Latency) ProtoMessage() {}
 
 func (x *Latency) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[18]
+	mi := &file_reparto_v1_admin_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2372,7 +2985,7 @@ func (x *Latency) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Latency.ProtoReflect.Descriptor instead.
 func (*Latency) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{18}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Latency) GetCount() int64 {
@@ -2406,7 +3019,7 @@ type PauseFunctionRequest struct {
 
 func (x *PauseFunctionRequest) Reset() {
 	*x = PauseFunctionRequest{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[19]
+	mi := &file_reparto_v1_admin_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2418,7 +3031,7 @@ func (x *PauseFunctionRequest) String() string {
 func (*PauseFunctionRequest) ProtoMessage() {}
 
 func (x *PauseFunctionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[19]
+	mi := &file_reparto_v1_admin_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2431,7 +3044,7 @@ func (x *PauseFunctionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseFunctionRequest.ProtoReflect.Descriptor instead.
 func (*PauseFunctionRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{19}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *PauseFunctionRequest) GetFunction() string {
@@ -2451,7 +3064,7 @@ type PauseFunctionResponse struct {
 
 func (x *PauseFunctionResponse) Reset() {
 	*x = PauseFunctionResponse{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[20]
+	mi := &file_reparto_v1_admin_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2463,7 +3076,7 @@ func (x *PauseFunctionResponse) String() string {
 func (*PauseFunctionResponse) ProtoMessage() {}
 
 func (x *PauseFunctionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[20]
+	mi := &file_reparto_v1_admin_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2476,7 +3089,7 @@ func (x *PauseFunctionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseFunctionResponse.ProtoReflect.Descriptor instead.
 func (*PauseFunctionResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{20}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *PauseFunctionResponse) GetWasPaused() bool {
@@ -2496,7 +3109,7 @@ type ResumeFunctionRequest struct {
 
 func (x *ResumeFunctionRequest) Reset() {
 	*x = ResumeFunctionRequest{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[21]
+	mi := &file_reparto_v1_admin_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2508,7 +3121,7 @@ func (x *ResumeFunctionRequest) String() string {
 func (*ResumeFunctionRequest) ProtoMessage() {}
 
 func (x *ResumeFunctionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[21]
+	mi := &file_reparto_v1_admin_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2521,7 +3134,7 @@ func (x *ResumeFunctionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeFunctionRequest.ProtoReflect.Descriptor instead.
 func (*ResumeFunctionRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{21}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ResumeFunctionRequest) GetFunction() string {
@@ -2540,7 +3153,7 @@ type ResumeFunctionResponse struct {
 
 func (x *ResumeFunctionResponse) Reset() {
 	*x = ResumeFunctionResponse{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[22]
+	mi := &file_reparto_v1_admin_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2552,7 +3165,7 @@ func (x *ResumeFunctionResponse) String() string {
 func (*ResumeFunctionResponse) ProtoMessage() {}
 
 func (x *ResumeFunctionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[22]
+	mi := &file_reparto_v1_admin_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2565,7 +3178,7 @@ func (x *ResumeFunctionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeFunctionResponse.ProtoReflect.Descriptor instead.
 func (*ResumeFunctionResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{22}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ResumeFunctionResponse) GetWasPaused() bool {
@@ -2622,7 +3235,7 @@ type FunctionLimits struct {
 
 func (x *FunctionLimits) Reset() {
 	*x = FunctionLimits{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[23]
+	mi := &file_reparto_v1_admin_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2634,7 +3247,7 @@ func (x *FunctionLimits) String() string {
 func (*FunctionLimits) ProtoMessage() {}
 
 func (x *FunctionLimits) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[23]
+	mi := &file_reparto_v1_admin_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2647,7 +3260,7 @@ func (x *FunctionLimits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FunctionLimits.ProtoReflect.Descriptor instead.
 func (*FunctionLimits) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{23}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *FunctionLimits) GetMaxRunning() int32 {
@@ -2789,7 +3402,7 @@ type KeyMaxRunning struct {
 
 func (x *KeyMaxRunning) Reset() {
 	*x = KeyMaxRunning{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[24]
+	mi := &file_reparto_v1_admin_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2801,7 +3414,7 @@ func (x *KeyMaxRunning) String() string {
 func (*KeyMaxRunning) ProtoMessage() {}
 
 func (x *KeyMaxRunning) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[24]
+	mi := &file_reparto_v1_admin_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2814,7 +3427,7 @@ func (x *KeyMaxRunning) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeyMaxRunning.ProtoReflect.Descriptor instead.
 func (*KeyMaxRunning) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{24}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *KeyMaxRunning) GetPattern() string {
@@ -2844,7 +3457,7 @@ type KeyRate struct {
 
 func (x *KeyRate) Reset() {
 	*x = KeyRate{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[25]
+	mi := &file_reparto_v1_admin_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2856,7 +3469,7 @@ func (x *KeyRate) String() string {
 func (*KeyRate) ProtoMessage() {}
 
 func (x *KeyRate) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[25]
+	mi := &file_reparto_v1_admin_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2869,7 +3482,7 @@ func (x *KeyRate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeyRate.ProtoReflect.Descriptor instead.
 func (*KeyRate) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{25}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *KeyRate) GetPattern() string {
@@ -2902,7 +3515,7 @@ type Rate struct {
 
 func (x *Rate) Reset() {
 	*x = Rate{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[26]
+	mi := &file_reparto_v1_admin_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2914,7 +3527,7 @@ func (x *Rate) String() string {
 func (*Rate) ProtoMessage() {}
 
 func (x *Rate) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[26]
+	mi := &file_reparto_v1_admin_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2927,7 +3540,7 @@ func (x *Rate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rate.ProtoReflect.Descriptor instead.
 func (*Rate) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{26}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Rate) GetCount() int32 {
@@ -2965,7 +3578,7 @@ type KeyWeight struct {
 
 func (x *KeyWeight) Reset() {
 	*x = KeyWeight{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[27]
+	mi := &file_reparto_v1_admin_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2977,7 +3590,7 @@ func (x *KeyWeight) String() string {
 func (*KeyWeight) ProtoMessage() {}
 
 func (x *KeyWeight) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[27]
+	mi := &file_reparto_v1_admin_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2990,7 +3603,7 @@ func (x *KeyWeight) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeyWeight.ProtoReflect.Descriptor instead.
 func (*KeyWeight) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{27}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *KeyWeight) GetPattern() string {
@@ -3019,7 +3632,7 @@ type SetFunctionLimitsRequest struct {
 
 func (x *SetFunctionLimitsRequest) Reset() {
 	*x = SetFunctionLimitsRequest{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[28]
+	mi := &file_reparto_v1_admin_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3031,7 +3644,7 @@ func (x *SetFunctionLimitsRequest) String() string {
 func (*SetFunctionLimitsRequest) ProtoMessage() {}
 
 func (x *SetFunctionLimitsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[28]
+	mi := &file_reparto_v1_admin_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3044,7 +3657,7 @@ func (x *SetFunctionLimitsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetFunctionLimitsRequest.ProtoReflect.Descriptor instead.
 func (*SetFunctionLimitsRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{28}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *SetFunctionLimitsRequest) GetFunction() string {
@@ -3069,7 +3682,7 @@ type SetFunctionLimitsResponse struct {
 
 func (x *SetFunctionLimitsResponse) Reset() {
 	*x = SetFunctionLimitsResponse{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[29]
+	mi := &file_reparto_v1_admin_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3081,7 +3694,7 @@ func (x *SetFunctionLimitsResponse) String() string {
 func (*SetFunctionLimitsResponse) ProtoMessage() {}
 
 func (x *SetFunctionLimitsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[29]
+	mi := &file_reparto_v1_admin_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3094,7 +3707,7 @@ func (x *SetFunctionLimitsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetFunctionLimitsResponse.ProtoReflect.Descriptor instead.
 func (*SetFunctionLimitsResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{29}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{36}
 }
 
 type GetFunctionLimitsRequest struct {
@@ -3107,7 +3720,7 @@ type GetFunctionLimitsRequest struct {
 
 func (x *GetFunctionLimitsRequest) Reset() {
 	*x = GetFunctionLimitsRequest{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[30]
+	mi := &file_reparto_v1_admin_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3119,7 +3732,7 @@ func (x *GetFunctionLimitsRequest) String() string {
 func (*GetFunctionLimitsRequest) ProtoMessage() {}
 
 func (x *GetFunctionLimitsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[30]
+	mi := &file_reparto_v1_admin_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3132,7 +3745,7 @@ func (x *GetFunctionLimitsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetFunctionLimitsRequest.ProtoReflect.Descriptor instead.
 func (*GetFunctionLimitsRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{30}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *GetFunctionLimitsRequest) GetFunction() string {
@@ -3154,7 +3767,7 @@ type GetFunctionLimitsResponse struct {
 
 func (x *GetFunctionLimitsResponse) Reset() {
 	*x = GetFunctionLimitsResponse{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[31]
+	mi := &file_reparto_v1_admin_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3166,7 +3779,7 @@ func (x *GetFunctionLimitsResponse) String() string {
 func (*GetFunctionLimitsResponse) ProtoMessage() {}
 
 func (x *GetFunctionLimitsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[31]
+	mi := &file_reparto_v1_admin_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3179,7 +3792,7 @@ func (x *GetFunctionLimitsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetFunctionLimitsResponse.ProtoReflect.Descriptor instead.
 func (*GetFunctionLimitsResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{31}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *GetFunctionLimitsResponse) GetLimits() *FunctionLimits {
@@ -3213,7 +3826,7 @@ type ListKeysRequest struct {
 
 func (x *ListKeysRequest) Reset() {
 	*x = ListKeysRequest{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[32]
+	mi := &file_reparto_v1_admin_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3225,7 +3838,7 @@ func (x *ListKeysRequest) String() string {
 func (*ListKeysRequest) ProtoMessage() {}
 
 func (x *ListKeysRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[32]
+	mi := &file_reparto_v1_admin_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3238,7 +3851,7 @@ func (x *ListKeysRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListKeysRequest.ProtoReflect.Descriptor instead.
 func (*ListKeysRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{32}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *ListKeysRequest) GetFunction() string {
@@ -3282,7 +3895,7 @@ type ListKeysResponse struct {
 
 func (x *ListKeysResponse) Reset() {
 	*x = ListKeysResponse{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[33]
+	mi := &file_reparto_v1_admin_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3294,7 +3907,7 @@ func (x *ListKeysResponse) String() string {
 func (*ListKeysResponse) ProtoMessage() {}
 
 func (x *ListKeysResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[33]
+	mi := &file_reparto_v1_admin_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3307,7 +3920,7 @@ func (x *ListKeysResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListKeysResponse.ProtoReflect.Descriptor instead.
 func (*ListKeysResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{33}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *ListKeysResponse) GetKeys() []*Key {
@@ -3357,7 +3970,7 @@ type Key struct {
 
 func (x *Key) Reset() {
 	*x = Key{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[34]
+	mi := &file_reparto_v1_admin_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3369,7 +3982,7 @@ func (x *Key) String() string {
 func (*Key) ProtoMessage() {}
 
 func (x *Key) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[34]
+	mi := &file_reparto_v1_admin_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3382,7 +3995,7 @@ func (x *Key) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Key.ProtoReflect.Descriptor instead.
 func (*Key) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{34}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *Key) GetKey() string {
@@ -3458,7 +4071,7 @@ type DrainWorkerRequest struct {
 
 func (x *DrainWorkerRequest) Reset() {
 	*x = DrainWorkerRequest{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[35]
+	mi := &file_reparto_v1_admin_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3470,7 +4083,7 @@ func (x *DrainWorkerRequest) String() string {
 func (*DrainWorkerRequest) ProtoMessage() {}
 
 func (x *DrainWorkerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[35]
+	mi := &file_reparto_v1_admin_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3483,7 +4096,7 @@ func (x *DrainWorkerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainWorkerRequest.ProtoReflect.Descriptor instead.
 func (*DrainWorkerRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{35}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *DrainWorkerRequest) GetWorkerId() string {
@@ -3506,7 +4119,7 @@ type DrainWorkerResponse struct {
 
 func (x *DrainWorkerResponse) Reset() {
 	*x = DrainWorkerResponse{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[36]
+	mi := &file_reparto_v1_admin_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3518,7 +4131,7 @@ func (x *DrainWorkerResponse) String() string {
 func (*DrainWorkerResponse) ProtoMessage() {}
 
 func (x *DrainWorkerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[36]
+	mi := &file_reparto_v1_admin_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3531,7 +4144,7 @@ func (x *DrainWorkerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainWorkerResponse.ProtoReflect.Descriptor instead.
 func (*DrainWorkerResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{36}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *DrainWorkerResponse) GetNodes() []string {
@@ -3556,7 +4169,7 @@ type CreateCheckpointRequest struct {
 
 func (x *CreateCheckpointRequest) Reset() {
 	*x = CreateCheckpointRequest{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[37]
+	mi := &file_reparto_v1_admin_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3568,7 +4181,7 @@ func (x *CreateCheckpointRequest) String() string {
 func (*CreateCheckpointRequest) ProtoMessage() {}
 
 func (x *CreateCheckpointRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[37]
+	mi := &file_reparto_v1_admin_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3581,7 +4194,7 @@ func (x *CreateCheckpointRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateCheckpointRequest.ProtoReflect.Descriptor instead.
 func (*CreateCheckpointRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{37}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{44}
 }
 
 type CreateCheckpointResponse struct {
@@ -3594,7 +4207,7 @@ type CreateCheckpointResponse struct {
 
 func (x *CreateCheckpointResponse) Reset() {
 	*x = CreateCheckpointResponse{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[38]
+	mi := &file_reparto_v1_admin_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3606,7 +4219,7 @@ func (x *CreateCheckpointResponse) String() string {
 func (*CreateCheckpointResponse) ProtoMessage() {}
 
 func (x *CreateCheckpointResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[38]
+	mi := &file_reparto_v1_admin_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3619,7 +4232,7 @@ func (x *CreateCheckpointResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateCheckpointResponse.ProtoReflect.Descriptor instead.
 func (*CreateCheckpointResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{38}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *CreateCheckpointResponse) GetDirectory() string {
@@ -3643,7 +4256,7 @@ type ListTextPeersRequest struct {
 
 func (x *ListTextPeersRequest) Reset() {
 	*x = ListTextPeersRequest{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[39]
+	mi := &file_reparto_v1_admin_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3655,7 +4268,7 @@ func (x *ListTextPeersRequest) String() string {
 func (*ListTextPeersRequest) ProtoMessage() {}
 
 func (x *ListTextPeersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[39]
+	mi := &file_reparto_v1_admin_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3668,7 +4281,7 @@ func (x *ListTextPeersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTextPeersRequest.ProtoReflect.Descriptor instead.
 func (*ListTextPeersRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{39}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *ListTextPeersRequest) GetPageSize() int32 {
@@ -3705,7 +4318,7 @@ type ListTextPeersResponse struct {
 
 func (x *ListTextPeersResponse) Reset() {
 	*x = ListTextPeersResponse{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[40]
+	mi := &file_reparto_v1_admin_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3717,7 +4330,7 @@ func (x *ListTextPeersResponse) String() string {
 func (*ListTextPeersResponse) ProtoMessage() {}
 
 func (x *ListTextPeersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[40]
+	mi := &file_reparto_v1_admin_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3730,7 +4343,7 @@ func (x *ListTextPeersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTextPeersResponse.ProtoReflect.Descriptor instead.
 func (*ListTextPeersResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{40}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *ListTextPeersResponse) GetTextPeers() []*TextPeer {
@@ -3780,7 +4393,7 @@ type TextPeer struct {
 
 func (x *TextPeer) Reset() {
 	*x = TextPeer{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[41]
+	mi := &file_reparto_v1_admin_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3792,7 +4405,7 @@ func (x *TextPeer) String() string {
 func (*TextPeer) ProtoMessage() {}
 
 func (x *TextPeer) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[41]
+	mi := &file_reparto_v1_admin_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3805,7 +4418,7 @@ func (x *TextPeer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TextPeer.ProtoReflect.Descriptor instead.
 func (*TextPeer) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{41}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *TextPeer) GetAdapterId() string {
@@ -3880,7 +4493,7 @@ type ReportTextPeersRequest struct {
 
 func (x *ReportTextPeersRequest) Reset() {
 	*x = ReportTextPeersRequest{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[42]
+	mi := &file_reparto_v1_admin_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3892,7 +4505,7 @@ func (x *ReportTextPeersRequest) String() string {
 func (*ReportTextPeersRequest) ProtoMessage() {}
 
 func (x *ReportTextPeersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[42]
+	mi := &file_reparto_v1_admin_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3905,7 +4518,7 @@ func (x *ReportTextPeersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportTextPeersRequest.ProtoReflect.Descriptor instead.
 func (*ReportTextPeersRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{42}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *ReportTextPeersRequest) GetAdapterId() string {
@@ -3937,7 +4550,7 @@ type ReportTextPeersResponse struct {
 
 func (x *ReportTextPeersResponse) Reset() {
 	*x = ReportTextPeersResponse{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[43]
+	mi := &file_reparto_v1_admin_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3949,7 +4562,7 @@ func (x *ReportTextPeersResponse) String() string {
 func (*ReportTextPeersResponse) ProtoMessage() {}
 
 func (x *ReportTextPeersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[43]
+	mi := &file_reparto_v1_admin_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3962,7 +4575,7 @@ func (x *ReportTextPeersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportTextPeersResponse.ProtoReflect.Descriptor instead.
 func (*ReportTextPeersResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{43}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{50}
 }
 
 type GetServerInfoRequest struct {
@@ -3977,7 +4590,7 @@ type GetServerInfoRequest struct {
 
 func (x *GetServerInfoRequest) Reset() {
 	*x = GetServerInfoRequest{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[44]
+	mi := &file_reparto_v1_admin_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3989,7 +4602,7 @@ func (x *GetServerInfoRequest) String() string {
 func (*GetServerInfoRequest) ProtoMessage() {}
 
 func (x *GetServerInfoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[44]
+	mi := &file_reparto_v1_admin_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4002,7 +4615,7 @@ func (x *GetServerInfoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetServerInfoRequest.ProtoReflect.Descriptor instead.
 func (*GetServerInfoRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{44}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *GetServerInfoRequest) GetCluster() bool {
@@ -4066,7 +4679,7 @@ type GetServerInfoResponse struct {
 
 func (x *GetServerInfoResponse) Reset() {
 	*x = GetServerInfoResponse{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[45]
+	mi := &file_reparto_v1_admin_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4078,7 +4691,7 @@ func (x *GetServerInfoResponse) String() string {
 func (*GetServerInfoResponse) ProtoMessage() {}
 
 func (x *GetServerInfoResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[45]
+	mi := &file_reparto_v1_admin_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4091,7 +4704,7 @@ func (x *GetServerInfoResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetServerInfoResponse.ProtoReflect.Descriptor instead.
 func (*GetServerInfoResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{45}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *GetServerInfoResponse) GetVersion() string {
@@ -4269,7 +4882,7 @@ type Stall struct {
 
 func (x *Stall) Reset() {
 	*x = Stall{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[46]
+	mi := &file_reparto_v1_admin_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4281,7 +4894,7 @@ func (x *Stall) String() string {
 func (*Stall) ProtoMessage() {}
 
 func (x *Stall) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[46]
+	mi := &file_reparto_v1_admin_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4294,7 +4907,7 @@ func (x *Stall) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stall.ProtoReflect.Descriptor instead.
 func (*Stall) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{46}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *Stall) GetKind() string {
@@ -4366,7 +4979,7 @@ type ServerLimits struct {
 
 func (x *ServerLimits) Reset() {
 	*x = ServerLimits{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[47]
+	mi := &file_reparto_v1_admin_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4378,7 +4991,7 @@ func (x *ServerLimits) String() string {
 func (*ServerLimits) ProtoMessage() {}
 
 func (x *ServerLimits) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[47]
+	mi := &file_reparto_v1_admin_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4391,7 +5004,7 @@ func (x *ServerLimits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServerLimits.ProtoReflect.Descriptor instead.
 func (*ServerLimits) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{47}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *ServerLimits) GetMaxPayloadBytes() int64 {
@@ -4486,7 +5099,7 @@ type GetSettingsRequest struct {
 
 func (x *GetSettingsRequest) Reset() {
 	*x = GetSettingsRequest{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[48]
+	mi := &file_reparto_v1_admin_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4498,7 +5111,7 @@ func (x *GetSettingsRequest) String() string {
 func (*GetSettingsRequest) ProtoMessage() {}
 
 func (x *GetSettingsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[48]
+	mi := &file_reparto_v1_admin_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4511,7 +5124,7 @@ func (x *GetSettingsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSettingsRequest.ProtoReflect.Descriptor instead.
 func (*GetSettingsRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{48}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{55}
 }
 
 type GetSettingsResponse struct {
@@ -4526,7 +5139,7 @@ type GetSettingsResponse struct {
 
 func (x *GetSettingsResponse) Reset() {
 	*x = GetSettingsResponse{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[49]
+	mi := &file_reparto_v1_admin_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4538,7 +5151,7 @@ func (x *GetSettingsResponse) String() string {
 func (*GetSettingsResponse) ProtoMessage() {}
 
 func (x *GetSettingsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[49]
+	mi := &file_reparto_v1_admin_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4551,7 +5164,7 @@ func (x *GetSettingsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSettingsResponse.ProtoReflect.Descriptor instead.
 func (*GetSettingsResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{49}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *GetSettingsResponse) GetSettings() []*Setting {
@@ -4583,7 +5196,7 @@ type Setting struct {
 
 func (x *Setting) Reset() {
 	*x = Setting{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[50]
+	mi := &file_reparto_v1_admin_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4595,7 +5208,7 @@ func (x *Setting) String() string {
 func (*Setting) ProtoMessage() {}
 
 func (x *Setting) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[50]
+	mi := &file_reparto_v1_admin_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4608,7 +5221,7 @@ func (x *Setting) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Setting.ProtoReflect.Descriptor instead.
 func (*Setting) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{50}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *Setting) GetName() string {
@@ -4659,7 +5272,7 @@ type Principal struct {
 
 func (x *Principal) Reset() {
 	*x = Principal{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[51]
+	mi := &file_reparto_v1_admin_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4671,7 +5284,7 @@ func (x *Principal) String() string {
 func (*Principal) ProtoMessage() {}
 
 func (x *Principal) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[51]
+	mi := &file_reparto_v1_admin_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4684,7 +5297,7 @@ func (x *Principal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Principal.ProtoReflect.Descriptor instead.
 func (*Principal) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{51}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *Principal) GetName() string {
@@ -4765,7 +5378,7 @@ type ListNodesRequest struct {
 
 func (x *ListNodesRequest) Reset() {
 	*x = ListNodesRequest{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[52]
+	mi := &file_reparto_v1_admin_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4777,7 +5390,7 @@ func (x *ListNodesRequest) String() string {
 func (*ListNodesRequest) ProtoMessage() {}
 
 func (x *ListNodesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[52]
+	mi := &file_reparto_v1_admin_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4790,7 +5403,7 @@ func (x *ListNodesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNodesRequest.ProtoReflect.Descriptor instead.
 func (*ListNodesRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{52}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{59}
 }
 
 type ListNodesResponse struct {
@@ -4805,7 +5418,7 @@ type ListNodesResponse struct {
 
 func (x *ListNodesResponse) Reset() {
 	*x = ListNodesResponse{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[53]
+	mi := &file_reparto_v1_admin_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4817,7 +5430,7 @@ func (x *ListNodesResponse) String() string {
 func (*ListNodesResponse) ProtoMessage() {}
 
 func (x *ListNodesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[53]
+	mi := &file_reparto_v1_admin_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4830,7 +5443,7 @@ func (x *ListNodesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNodesResponse.ProtoReflect.Descriptor instead.
 func (*ListNodesResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{53}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *ListNodesResponse) GetNodes() []*Node {
@@ -4875,7 +5488,7 @@ type Node struct {
 
 func (x *Node) Reset() {
 	*x = Node{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[54]
+	mi := &file_reparto_v1_admin_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4887,7 +5500,7 @@ func (x *Node) String() string {
 func (*Node) ProtoMessage() {}
 
 func (x *Node) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[54]
+	mi := &file_reparto_v1_admin_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4900,7 +5513,7 @@ func (x *Node) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Node.ProtoReflect.Descriptor instead.
 func (*Node) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{54}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *Node) GetName() string {
@@ -4993,7 +5606,7 @@ type NodeLink struct {
 
 func (x *NodeLink) Reset() {
 	*x = NodeLink{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[55]
+	mi := &file_reparto_v1_admin_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5005,7 +5618,7 @@ func (x *NodeLink) String() string {
 func (*NodeLink) ProtoMessage() {}
 
 func (x *NodeLink) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[55]
+	mi := &file_reparto_v1_admin_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5018,7 +5631,7 @@ func (x *NodeLink) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeLink.ProtoReflect.Descriptor instead.
 func (*NodeLink) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{55}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *NodeLink) GetConnected() bool {
@@ -5096,7 +5709,7 @@ type Journal struct {
 
 func (x *Journal) Reset() {
 	*x = Journal{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[56]
+	mi := &file_reparto_v1_admin_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5108,7 +5721,7 @@ func (x *Journal) String() string {
 func (*Journal) ProtoMessage() {}
 
 func (x *Journal) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[56]
+	mi := &file_reparto_v1_admin_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5121,7 +5734,7 @@ func (x *Journal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Journal.ProtoReflect.Descriptor instead.
 func (*Journal) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{56}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *Journal) GetId() uint32 {
@@ -5265,7 +5878,47 @@ const file_reparto_v1_admin_proto_rawDesc = "" +
 	"\arefused\x18\x06 \x01(\x01R\arefused\x12\x1f\n" +
 	"\vcaller_left\x18\a \x01(\x01R\n" +
 	"callerLeft\x12\x1c\n" +
-	"\tcancelled\x18\b \x01(\x01R\tcancelled\"3\n" +
+	"\tcancelled\x18\b \x01(\x01R\tcancelled\"/\n" +
+	"\x13ListProblemsRequest\x12\x18\n" +
+	"\acluster\x18\x14 \x01(\bR\acluster\"\x83\x02\n" +
+	"\x14ListProblemsResponse\x12/\n" +
+	"\bproblems\x18\x01 \x03(\v2\x13.reparto.v1.ProblemR\bproblems\x127\n" +
+	"\tunchecked\x18\x02 \x03(\v2\x19.reparto.v1.UncheckedAreaR\tunchecked\x12!\n" +
+	"\ffailed_tasks\x18\x03 \x01(\x03R\vfailedTasks\x12,\n" +
+	"\x12failed_tasks_exact\x18\x04 \x01(\bR\x10failedTasksExact\x120\n" +
+	"\bcoverage\x18\x14 \x01(\v2\x14.reparto.v1.CoverageR\bcoverage\"9\n" +
+	"\rUncheckedArea\x12\x12\n" +
+	"\x04area\x18\x01 \x01(\tR\x04area\x12\x14\n" +
+	"\x05error\x18\x02 \x01(\tR\x05error\"\xb2\x03\n" +
+	"\aProblem\x12\x12\n" +
+	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x12\n" +
+	"\x04area\x18\x02 \x01(\tR\x04area\x12\x1a\n" +
+	"\bseverity\x18\x03 \x01(\tR\bseverity\x12\x1a\n" +
+	"\bfunction\x18\x04 \x01(\tR\bfunction\x12\x18\n" +
+	"\asubject\x18\x05 \x01(\tR\asubject\x12+\n" +
+	"\x03age\x18\x06 \x01(\v2\x19.google.protobuf.DurationR\x03age\x12\x18\n" +
+	"\aproblem\x18\a \x01(\tR\aproblem\x12\x16\n" +
+	"\x06remedy\x18\b \x01(\tR\x06remedy\x12\x18\n" +
+	"\acommand\x18\t \x01(\tR\acommand\x12\x1c\n" +
+	"\targuments\x18\n" +
+	" \x03(\tR\targuments\x12\x1b\n" +
+	"\tfile_keys\x18\v \x03(\tR\bfileKeys\x123\n" +
+	"\adetails\x18\f \x03(\v2\x19.reparto.v1.ProblemDetailR\adetails\x120\n" +
+	"\x06errors\x18\r \x03(\v2\x18.reparto.v1.ProblemErrorR\x06errors\x12\x12\n" +
+	"\x04node\x18\x14 \x01(\tR\x04node\"\xab\x01\n" +
+	"\rProblemDetail\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
+	"\x04text\x18\x02 \x01(\tH\x00R\x04text\x12\x18\n" +
+	"\x06number\x18\x03 \x01(\x03H\x00R\x06number\x127\n" +
+	"\bduration\x18\x04 \x01(\v2\x19.google.protobuf.DurationH\x00R\bduration\x12\x14\n" +
+	"\x04flag\x18\x05 \x01(\bH\x00R\x04flagB\a\n" +
+	"\x05value\"\xae\x01\n" +
+	"\fProblemError\x12+\n" +
+	"\x04last\x18\x01 \x01(\v2\x17.reparto.v1.RecentErrorR\x04last\x12\x14\n" +
+	"\x05count\x18\x02 \x01(\x03R\x05count\x12\x17\n" +
+	"\atask_id\x18\x03 \x01(\tR\x06taskId\x12\x12\n" +
+	"\x04step\x18\x04 \x01(\tR\x04step\x12.\n" +
+	"\x04time\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\"3\n" +
 	"\x17ListPoolProblemsRequest\x12\x18\n" +
 	"\acluster\x18\x14 \x01(\bR\acluster\"\x9f\x01\n" +
 	"\x18ListPoolProblemsResponse\x123\n" +
@@ -5311,7 +5964,7 @@ const file_reparto_v1_admin_proto_rawDesc = "" +
 	"\tfunctions\x18\x01 \x03(\v2\x14.reparto.v1.FunctionR\tfunctions\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x12#\n" +
 	"\rmissing_nodes\x18\x03 \x03(\tR\fmissingNodes\x120\n" +
-	"\bcoverage\x18\x14 \x01(\v2\x14.reparto.v1.CoverageR\bcoverage\"\xb7\x06\n" +
+	"\bcoverage\x18\x14 \x01(\v2\x14.reparto.v1.CoverageR\bcoverage\"\xf9\x06\n" +
 	"\bFunction\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\aworkers\x18\x02 \x01(\x05R\aworkers\x12\x1d\n" +
@@ -5339,7 +5992,11 @@ const file_reparto_v1_admin_proto_rawDesc = "" +
 	"\x06limits\x18\x1e \x01(\v2\x1a.reparto.v1.FunctionLimitsR\x06limits\x12\x12\n" +
 	"\x04keys\x18\x1f \x01(\x03R\x04keys\x12\x18\n" +
 	"\alimited\x18  \x01(\x03R\alimited\x12+\n" +
-	"\x05calls\x18! \x01(\v2\x15.reparto.v1.CallRatesR\x05calls\"y\n" +
+	"\x05calls\x18! \x01(\v2\x15.reparto.v1.CallRatesR\x05calls\x12@\n" +
+	"\rhttp_statuses\x18\" \x03(\v2\x1b.reparto.v1.HttpStatusCountR\fhttpStatuses\"?\n" +
+	"\x0fHttpStatusCount\x12\x16\n" +
+	"\x06status\x18\x01 \x01(\x05R\x06status\x12\x14\n" +
+	"\x05count\x18\x02 \x01(\x03R\x05count\"y\n" +
 	"\aLatency\x12\x14\n" +
 	"\x05count\x18\x01 \x01(\x03R\x05count\x12+\n" +
 	"\x03p50\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x03p50\x12+\n" +
@@ -5608,11 +6265,12 @@ const file_reparto_v1_admin_proto_rawDesc = "" +
 	"\fTextPeerKind\x12\x1e\n" +
 	"\x1aTEXT_PEER_KIND_UNSPECIFIED\x10\x00\x12\x19\n" +
 	"\x15TEXT_PEER_KIND_CLIENT\x10\x01\x12\x19\n" +
-	"\x15TEXT_PEER_KIND_WORKER\x10\x022\xdd\f\n" +
+	"\x15TEXT_PEER_KIND_WORKER\x10\x022\xc0\r\n" +
 	"\fAdminService\x12^\n" +
 	"\vListWorkers\x12\x1e.reparto.v1.ListWorkersRequest\x1a\x1f.reparto.v1.ListWorkersResponse\"\x0e\xf2\xf1(\aobserve\x90\x02\x01\x12d\n" +
 	"\rListFunctions\x12 .reparto.v1.ListFunctionsRequest\x1a!.reparto.v1.ListFunctionsResponse\"\x0e\xf2\xf1(\aobserve\x90\x02\x01\x12R\n" +
-	"\aGetPool\x12\x1a.reparto.v1.GetPoolRequest\x1a\x1b.reparto.v1.GetPoolResponse\"\x0e\xf2\xf1(\aobserve\x90\x02\x01\x12m\n" +
+	"\aGetPool\x12\x1a.reparto.v1.GetPoolRequest\x1a\x1b.reparto.v1.GetPoolResponse\"\x0e\xf2\xf1(\aobserve\x90\x02\x01\x12a\n" +
+	"\fListProblems\x12\x1f.reparto.v1.ListProblemsRequest\x1a .reparto.v1.ListProblemsResponse\"\x0e\xf2\xf1(\aobserve\x90\x02\x01\x12m\n" +
 	"\x10ListPoolProblems\x12#.reparto.v1.ListPoolProblemsRequest\x1a$.reparto.v1.ListPoolProblemsResponse\"\x0e\xf2\xf1(\aobserve\x90\x02\x01\x12d\n" +
 	"\rGetServerInfo\x12 .reparto.v1.GetServerInfoRequest\x1a!.reparto.v1.GetServerInfoResponse\"\x0e\xf2\xf1(\aanybody\x90\x02\x01\x12d\n" +
 	"\rPauseFunction\x12 .reparto.v1.PauseFunctionRequest\x1a!.reparto.v1.PauseFunctionResponse\"\x0e\xf2\xf1(\n" +
@@ -5647,7 +6305,7 @@ func file_reparto_v1_admin_proto_rawDescGZIP() []byte {
 }
 
 var file_reparto_v1_admin_proto_enumTypes = make([]protoimpl.EnumInfo, 8)
-var file_reparto_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 60)
+var file_reparto_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 67)
 var file_reparto_v1_admin_proto_goTypes = []any{
 	(Concern)(0),                       // 0: reparto.v1.Concern
 	(CallOutcome)(0),                   // 1: reparto.v1.CallOutcome
@@ -5668,186 +6326,205 @@ var file_reparto_v1_admin_proto_goTypes = []any{
 	(*GetPoolResponse)(nil),            // 16: reparto.v1.GetPoolResponse
 	(*CallErrors)(nil),                 // 17: reparto.v1.CallErrors
 	(*CallRates)(nil),                  // 18: reparto.v1.CallRates
-	(*ListPoolProblemsRequest)(nil),    // 19: reparto.v1.ListPoolProblemsRequest
-	(*ListPoolProblemsResponse)(nil),   // 20: reparto.v1.ListPoolProblemsResponse
-	(*PoolProblem)(nil),                // 21: reparto.v1.PoolProblem
-	(*Running)(nil),                    // 22: reparto.v1.Running
-	(*ListFunctionsRequest)(nil),       // 23: reparto.v1.ListFunctionsRequest
-	(*ListFunctionsResponse)(nil),      // 24: reparto.v1.ListFunctionsResponse
-	(*Function)(nil),                   // 25: reparto.v1.Function
-	(*Latency)(nil),                    // 26: reparto.v1.Latency
-	(*PauseFunctionRequest)(nil),       // 27: reparto.v1.PauseFunctionRequest
-	(*PauseFunctionResponse)(nil),      // 28: reparto.v1.PauseFunctionResponse
-	(*ResumeFunctionRequest)(nil),      // 29: reparto.v1.ResumeFunctionRequest
-	(*ResumeFunctionResponse)(nil),     // 30: reparto.v1.ResumeFunctionResponse
-	(*FunctionLimits)(nil),             // 31: reparto.v1.FunctionLimits
-	(*KeyMaxRunning)(nil),              // 32: reparto.v1.KeyMaxRunning
-	(*KeyRate)(nil),                    // 33: reparto.v1.KeyRate
-	(*Rate)(nil),                       // 34: reparto.v1.Rate
-	(*KeyWeight)(nil),                  // 35: reparto.v1.KeyWeight
-	(*SetFunctionLimitsRequest)(nil),   // 36: reparto.v1.SetFunctionLimitsRequest
-	(*SetFunctionLimitsResponse)(nil),  // 37: reparto.v1.SetFunctionLimitsResponse
-	(*GetFunctionLimitsRequest)(nil),   // 38: reparto.v1.GetFunctionLimitsRequest
-	(*GetFunctionLimitsResponse)(nil),  // 39: reparto.v1.GetFunctionLimitsResponse
-	(*ListKeysRequest)(nil),            // 40: reparto.v1.ListKeysRequest
-	(*ListKeysResponse)(nil),           // 41: reparto.v1.ListKeysResponse
-	(*Key)(nil),                        // 42: reparto.v1.Key
-	(*DrainWorkerRequest)(nil),         // 43: reparto.v1.DrainWorkerRequest
-	(*DrainWorkerResponse)(nil),        // 44: reparto.v1.DrainWorkerResponse
-	(*CreateCheckpointRequest)(nil),    // 45: reparto.v1.CreateCheckpointRequest
-	(*CreateCheckpointResponse)(nil),   // 46: reparto.v1.CreateCheckpointResponse
-	(*ListTextPeersRequest)(nil),       // 47: reparto.v1.ListTextPeersRequest
-	(*ListTextPeersResponse)(nil),      // 48: reparto.v1.ListTextPeersResponse
-	(*TextPeer)(nil),                   // 49: reparto.v1.TextPeer
-	(*ReportTextPeersRequest)(nil),     // 50: reparto.v1.ReportTextPeersRequest
-	(*ReportTextPeersResponse)(nil),    // 51: reparto.v1.ReportTextPeersResponse
-	(*GetServerInfoRequest)(nil),       // 52: reparto.v1.GetServerInfoRequest
-	(*GetServerInfoResponse)(nil),      // 53: reparto.v1.GetServerInfoResponse
-	(*Stall)(nil),                      // 54: reparto.v1.Stall
-	(*ServerLimits)(nil),               // 55: reparto.v1.ServerLimits
-	(*GetSettingsRequest)(nil),         // 56: reparto.v1.GetSettingsRequest
-	(*GetSettingsResponse)(nil),        // 57: reparto.v1.GetSettingsResponse
-	(*Setting)(nil),                    // 58: reparto.v1.Setting
-	(*Principal)(nil),                  // 59: reparto.v1.Principal
-	(*ListNodesRequest)(nil),           // 60: reparto.v1.ListNodesRequest
-	(*ListNodesResponse)(nil),          // 61: reparto.v1.ListNodesResponse
-	(*Node)(nil),                       // 62: reparto.v1.Node
-	(*NodeLink)(nil),                   // 63: reparto.v1.NodeLink
-	(*Journal)(nil),                    // 64: reparto.v1.Journal
-	nil,                                // 65: reparto.v1.Worker.LabelsEntry
-	nil,                                // 66: reparto.v1.GetServerInfoResponse.MissingForAdoptionEntry
-	nil,                                // 67: reparto.v1.NodeLink.FreeSlotsEntry
-	(*durationpb.Duration)(nil),        // 68: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil),      // 69: google.protobuf.Timestamp
-	(*descriptorpb.MethodOptions)(nil), // 70: google.protobuf.MethodOptions
+	(*ListProblemsRequest)(nil),        // 19: reparto.v1.ListProblemsRequest
+	(*ListProblemsResponse)(nil),       // 20: reparto.v1.ListProblemsResponse
+	(*UncheckedArea)(nil),              // 21: reparto.v1.UncheckedArea
+	(*Problem)(nil),                    // 22: reparto.v1.Problem
+	(*ProblemDetail)(nil),              // 23: reparto.v1.ProblemDetail
+	(*ProblemError)(nil),               // 24: reparto.v1.ProblemError
+	(*ListPoolProblemsRequest)(nil),    // 25: reparto.v1.ListPoolProblemsRequest
+	(*ListPoolProblemsResponse)(nil),   // 26: reparto.v1.ListPoolProblemsResponse
+	(*PoolProblem)(nil),                // 27: reparto.v1.PoolProblem
+	(*Running)(nil),                    // 28: reparto.v1.Running
+	(*ListFunctionsRequest)(nil),       // 29: reparto.v1.ListFunctionsRequest
+	(*ListFunctionsResponse)(nil),      // 30: reparto.v1.ListFunctionsResponse
+	(*Function)(nil),                   // 31: reparto.v1.Function
+	(*HttpStatusCount)(nil),            // 32: reparto.v1.HttpStatusCount
+	(*Latency)(nil),                    // 33: reparto.v1.Latency
+	(*PauseFunctionRequest)(nil),       // 34: reparto.v1.PauseFunctionRequest
+	(*PauseFunctionResponse)(nil),      // 35: reparto.v1.PauseFunctionResponse
+	(*ResumeFunctionRequest)(nil),      // 36: reparto.v1.ResumeFunctionRequest
+	(*ResumeFunctionResponse)(nil),     // 37: reparto.v1.ResumeFunctionResponse
+	(*FunctionLimits)(nil),             // 38: reparto.v1.FunctionLimits
+	(*KeyMaxRunning)(nil),              // 39: reparto.v1.KeyMaxRunning
+	(*KeyRate)(nil),                    // 40: reparto.v1.KeyRate
+	(*Rate)(nil),                       // 41: reparto.v1.Rate
+	(*KeyWeight)(nil),                  // 42: reparto.v1.KeyWeight
+	(*SetFunctionLimitsRequest)(nil),   // 43: reparto.v1.SetFunctionLimitsRequest
+	(*SetFunctionLimitsResponse)(nil),  // 44: reparto.v1.SetFunctionLimitsResponse
+	(*GetFunctionLimitsRequest)(nil),   // 45: reparto.v1.GetFunctionLimitsRequest
+	(*GetFunctionLimitsResponse)(nil),  // 46: reparto.v1.GetFunctionLimitsResponse
+	(*ListKeysRequest)(nil),            // 47: reparto.v1.ListKeysRequest
+	(*ListKeysResponse)(nil),           // 48: reparto.v1.ListKeysResponse
+	(*Key)(nil),                        // 49: reparto.v1.Key
+	(*DrainWorkerRequest)(nil),         // 50: reparto.v1.DrainWorkerRequest
+	(*DrainWorkerResponse)(nil),        // 51: reparto.v1.DrainWorkerResponse
+	(*CreateCheckpointRequest)(nil),    // 52: reparto.v1.CreateCheckpointRequest
+	(*CreateCheckpointResponse)(nil),   // 53: reparto.v1.CreateCheckpointResponse
+	(*ListTextPeersRequest)(nil),       // 54: reparto.v1.ListTextPeersRequest
+	(*ListTextPeersResponse)(nil),      // 55: reparto.v1.ListTextPeersResponse
+	(*TextPeer)(nil),                   // 56: reparto.v1.TextPeer
+	(*ReportTextPeersRequest)(nil),     // 57: reparto.v1.ReportTextPeersRequest
+	(*ReportTextPeersResponse)(nil),    // 58: reparto.v1.ReportTextPeersResponse
+	(*GetServerInfoRequest)(nil),       // 59: reparto.v1.GetServerInfoRequest
+	(*GetServerInfoResponse)(nil),      // 60: reparto.v1.GetServerInfoResponse
+	(*Stall)(nil),                      // 61: reparto.v1.Stall
+	(*ServerLimits)(nil),               // 62: reparto.v1.ServerLimits
+	(*GetSettingsRequest)(nil),         // 63: reparto.v1.GetSettingsRequest
+	(*GetSettingsResponse)(nil),        // 64: reparto.v1.GetSettingsResponse
+	(*Setting)(nil),                    // 65: reparto.v1.Setting
+	(*Principal)(nil),                  // 66: reparto.v1.Principal
+	(*ListNodesRequest)(nil),           // 67: reparto.v1.ListNodesRequest
+	(*ListNodesResponse)(nil),          // 68: reparto.v1.ListNodesResponse
+	(*Node)(nil),                       // 69: reparto.v1.Node
+	(*NodeLink)(nil),                   // 70: reparto.v1.NodeLink
+	(*Journal)(nil),                    // 71: reparto.v1.Journal
+	nil,                                // 72: reparto.v1.Worker.LabelsEntry
+	nil,                                // 73: reparto.v1.GetServerInfoResponse.MissingForAdoptionEntry
+	nil,                                // 74: reparto.v1.NodeLink.FreeSlotsEntry
+	(*durationpb.Duration)(nil),        // 75: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil),      // 76: google.protobuf.Timestamp
+	(*descriptorpb.MethodOptions)(nil), // 77: google.protobuf.MethodOptions
 }
 var file_reparto_v1_admin_proto_depIdxs = []int32{
 	12,  // 0: reparto.v1.ListWorkersResponse.workers:type_name -> reparto.v1.Worker
 	11,  // 1: reparto.v1.ListWorkersResponse.crash_loops:type_name -> reparto.v1.CrashLoop
 	8,   // 2: reparto.v1.ListWorkersResponse.coverage:type_name -> reparto.v1.Coverage
-	68,  // 3: reparto.v1.CrashLoop.last_lost_ago:type_name -> google.protobuf.Duration
-	65,  // 4: reparto.v1.Worker.labels:type_name -> reparto.v1.Worker.LabelsEntry
-	68,  // 5: reparto.v1.Worker.connected_for:type_name -> google.protobuf.Duration
-	68,  // 6: reparto.v1.Worker.last_heard_ago:type_name -> google.protobuf.Duration
-	22,  // 7: reparto.v1.Worker.running:type_name -> reparto.v1.Running
-	68,  // 8: reparto.v1.Worker.idle_for_store:type_name -> google.protobuf.Duration
+	75,  // 3: reparto.v1.CrashLoop.last_lost_ago:type_name -> google.protobuf.Duration
+	72,  // 4: reparto.v1.Worker.labels:type_name -> reparto.v1.Worker.LabelsEntry
+	75,  // 5: reparto.v1.Worker.connected_for:type_name -> google.protobuf.Duration
+	75,  // 6: reparto.v1.Worker.last_heard_ago:type_name -> google.protobuf.Duration
+	28,  // 7: reparto.v1.Worker.running:type_name -> reparto.v1.Running
+	75,  // 8: reparto.v1.Worker.idle_for_store:type_name -> google.protobuf.Duration
 	13,  // 9: reparto.v1.Worker.recent:type_name -> reparto.v1.WorkerFigures
-	68,  // 10: reparto.v1.WorkerFigures.run_time:type_name -> google.protobuf.Duration
+	75,  // 10: reparto.v1.WorkerFigures.run_time:type_name -> google.protobuf.Duration
 	0,   // 11: reparto.v1.WorkerFigures.concern:type_name -> reparto.v1.Concern
 	14,  // 12: reparto.v1.WorkerFigures.last_error:type_name -> reparto.v1.RecentError
-	68,  // 13: reparto.v1.RecentError.ago:type_name -> google.protobuf.Duration
+	75,  // 13: reparto.v1.RecentError.ago:type_name -> google.protobuf.Duration
 	12,  // 14: reparto.v1.GetPoolResponse.workers:type_name -> reparto.v1.Worker
 	17,  // 15: reparto.v1.GetPoolResponse.errors:type_name -> reparto.v1.CallErrors
 	8,   // 16: reparto.v1.GetPoolResponse.coverage:type_name -> reparto.v1.Coverage
 	1,   // 17: reparto.v1.CallErrors.outcome:type_name -> reparto.v1.CallOutcome
-	68,  // 18: reparto.v1.CallErrors.first_ago:type_name -> google.protobuf.Duration
+	75,  // 18: reparto.v1.CallErrors.first_ago:type_name -> google.protobuf.Duration
 	14,  // 19: reparto.v1.CallErrors.last:type_name -> reparto.v1.RecentError
-	21,  // 20: reparto.v1.ListPoolProblemsResponse.problems:type_name -> reparto.v1.PoolProblem
-	8,   // 21: reparto.v1.ListPoolProblemsResponse.coverage:type_name -> reparto.v1.Coverage
-	68,  // 22: reparto.v1.PoolProblem.waited:type_name -> google.protobuf.Duration
-	68,  // 23: reparto.v1.PoolProblem.took_alone:type_name -> google.protobuf.Duration
-	68,  // 24: reparto.v1.PoolProblem.took_lately:type_name -> google.protobuf.Duration
-	68,  // 25: reparto.v1.PoolProblem.max_wait:type_name -> google.protobuf.Duration
-	14,  // 26: reparto.v1.PoolProblem.last_error:type_name -> reparto.v1.RecentError
-	68,  // 27: reparto.v1.Running.running_for:type_name -> google.protobuf.Duration
-	25,  // 28: reparto.v1.ListFunctionsResponse.functions:type_name -> reparto.v1.Function
-	8,   // 29: reparto.v1.ListFunctionsResponse.coverage:type_name -> reparto.v1.Coverage
-	68,  // 30: reparto.v1.Function.oldest_age:type_name -> google.protobuf.Duration
-	26,  // 31: reparto.v1.Function.dispatch_latency:type_name -> reparto.v1.Latency
-	26,  // 32: reparto.v1.Function.run_time:type_name -> reparto.v1.Latency
-	31,  // 33: reparto.v1.Function.limits:type_name -> reparto.v1.FunctionLimits
-	18,  // 34: reparto.v1.Function.calls:type_name -> reparto.v1.CallRates
-	68,  // 35: reparto.v1.Latency.p50:type_name -> google.protobuf.Duration
-	68,  // 36: reparto.v1.Latency.p99:type_name -> google.protobuf.Duration
-	34,  // 37: reparto.v1.FunctionLimits.rate:type_name -> reparto.v1.Rate
-	34,  // 38: reparto.v1.FunctionLimits.key_rate:type_name -> reparto.v1.Rate
-	35,  // 39: reparto.v1.FunctionLimits.key_weights:type_name -> reparto.v1.KeyWeight
-	5,   // 40: reparto.v1.FunctionLimits.on_limit:type_name -> reparto.v1.OnLimit
-	6,   // 41: reparto.v1.FunctionLimits.admit:type_name -> reparto.v1.Admit
-	3,   // 42: reparto.v1.FunctionLimits.scope:type_name -> reparto.v1.Scope
-	4,   // 43: reparto.v1.FunctionLimits.key_order:type_name -> reparto.v1.KeyOrder
-	68,  // 44: reparto.v1.FunctionLimits.key_debounce:type_name -> google.protobuf.Duration
-	32,  // 45: reparto.v1.FunctionLimits.key_max_running_for:type_name -> reparto.v1.KeyMaxRunning
-	33,  // 46: reparto.v1.FunctionLimits.key_rate_for:type_name -> reparto.v1.KeyRate
-	68,  // 47: reparto.v1.FunctionLimits.default_attempt_timeout:type_name -> google.protobuf.Duration
-	68,  // 48: reparto.v1.FunctionLimits.default_retention:type_name -> google.protobuf.Duration
-	68,  // 49: reparto.v1.FunctionLimits.key_debounce_max:type_name -> google.protobuf.Duration
-	2,   // 50: reparto.v1.FunctionLimits.balance:type_name -> reparto.v1.Balance
-	68,  // 51: reparto.v1.FunctionLimits.max_wait:type_name -> google.protobuf.Duration
-	34,  // 52: reparto.v1.KeyRate.rate:type_name -> reparto.v1.Rate
-	68,  // 53: reparto.v1.Rate.per:type_name -> google.protobuf.Duration
-	31,  // 54: reparto.v1.SetFunctionLimitsRequest.limits:type_name -> reparto.v1.FunctionLimits
-	31,  // 55: reparto.v1.GetFunctionLimitsResponse.limits:type_name -> reparto.v1.FunctionLimits
-	42,  // 56: reparto.v1.ListKeysResponse.keys:type_name -> reparto.v1.Key
-	8,   // 57: reparto.v1.ListKeysResponse.coverage:type_name -> reparto.v1.Coverage
-	68,  // 58: reparto.v1.Key.next_token_in:type_name -> google.protobuf.Duration
-	68,  // 59: reparto.v1.Key.oldest_age:type_name -> google.protobuf.Duration
-	8,   // 60: reparto.v1.DrainWorkerResponse.coverage:type_name -> reparto.v1.Coverage
-	49,  // 61: reparto.v1.ListTextPeersResponse.text_peers:type_name -> reparto.v1.TextPeer
-	8,   // 62: reparto.v1.ListTextPeersResponse.coverage:type_name -> reparto.v1.Coverage
-	7,   // 63: reparto.v1.TextPeer.kind:type_name -> reparto.v1.TextPeerKind
-	68,  // 64: reparto.v1.TextPeer.first_seen_ago:type_name -> google.protobuf.Duration
-	68,  // 65: reparto.v1.TextPeer.last_seen_ago:type_name -> google.protobuf.Duration
-	49,  // 66: reparto.v1.ReportTextPeersRequest.text_peers:type_name -> reparto.v1.TextPeer
-	68,  // 67: reparto.v1.GetServerInfoResponse.uptime:type_name -> google.protobuf.Duration
-	55,  // 68: reparto.v1.GetServerInfoResponse.limits:type_name -> reparto.v1.ServerLimits
-	69,  // 69: reparto.v1.GetServerInfoResponse.time:type_name -> google.protobuf.Timestamp
-	59,  // 70: reparto.v1.GetServerInfoResponse.caller:type_name -> reparto.v1.Principal
-	8,   // 71: reparto.v1.GetServerInfoResponse.coverage:type_name -> reparto.v1.Coverage
-	54,  // 72: reparto.v1.GetServerInfoResponse.stalls:type_name -> reparto.v1.Stall
-	66,  // 73: reparto.v1.GetServerInfoResponse.missing_for_adoption:type_name -> reparto.v1.GetServerInfoResponse.MissingForAdoptionEntry
-	68,  // 74: reparto.v1.Stall.stalled_for:type_name -> google.protobuf.Duration
-	68,  // 75: reparto.v1.ServerLimits.default_timeout:type_name -> google.protobuf.Duration
-	68,  // 76: reparto.v1.ServerLimits.max_timeout:type_name -> google.protobuf.Duration
-	68,  // 77: reparto.v1.ServerLimits.heartbeat_interval:type_name -> google.protobuf.Duration
-	68,  // 78: reparto.v1.ServerLimits.reconnect_window:type_name -> google.protobuf.Duration
-	58,  // 79: reparto.v1.GetSettingsResponse.settings:type_name -> reparto.v1.Setting
-	59,  // 80: reparto.v1.GetSettingsResponse.principals:type_name -> reparto.v1.Principal
-	62,  // 81: reparto.v1.ListNodesResponse.nodes:type_name -> reparto.v1.Node
-	68,  // 82: reparto.v1.Node.last_beat_ago:type_name -> google.protobuf.Duration
-	64,  // 83: reparto.v1.Node.journals:type_name -> reparto.v1.Journal
-	63,  // 84: reparto.v1.Node.link:type_name -> reparto.v1.NodeLink
-	67,  // 85: reparto.v1.NodeLink.free_slots:type_name -> reparto.v1.NodeLink.FreeSlotsEntry
-	68,  // 86: reparto.v1.NodeLink.round_trip:type_name -> google.protobuf.Duration
-	68,  // 87: reparto.v1.NodeLink.last_heard_ago:type_name -> google.protobuf.Duration
-	70,  // 88: reparto.v1.admin_right:extendee -> google.protobuf.MethodOptions
-	9,   // 89: reparto.v1.AdminService.ListWorkers:input_type -> reparto.v1.ListWorkersRequest
-	23,  // 90: reparto.v1.AdminService.ListFunctions:input_type -> reparto.v1.ListFunctionsRequest
-	15,  // 91: reparto.v1.AdminService.GetPool:input_type -> reparto.v1.GetPoolRequest
-	19,  // 92: reparto.v1.AdminService.ListPoolProblems:input_type -> reparto.v1.ListPoolProblemsRequest
-	52,  // 93: reparto.v1.AdminService.GetServerInfo:input_type -> reparto.v1.GetServerInfoRequest
-	27,  // 94: reparto.v1.AdminService.PauseFunction:input_type -> reparto.v1.PauseFunctionRequest
-	29,  // 95: reparto.v1.AdminService.ResumeFunction:input_type -> reparto.v1.ResumeFunctionRequest
-	36,  // 96: reparto.v1.AdminService.SetFunctionLimits:input_type -> reparto.v1.SetFunctionLimitsRequest
-	38,  // 97: reparto.v1.AdminService.GetFunctionLimits:input_type -> reparto.v1.GetFunctionLimitsRequest
-	40,  // 98: reparto.v1.AdminService.ListKeys:input_type -> reparto.v1.ListKeysRequest
-	43,  // 99: reparto.v1.AdminService.DrainWorker:input_type -> reparto.v1.DrainWorkerRequest
-	45,  // 100: reparto.v1.AdminService.CreateCheckpoint:input_type -> reparto.v1.CreateCheckpointRequest
-	60,  // 101: reparto.v1.AdminService.ListNodes:input_type -> reparto.v1.ListNodesRequest
-	56,  // 102: reparto.v1.AdminService.GetSettings:input_type -> reparto.v1.GetSettingsRequest
-	47,  // 103: reparto.v1.AdminService.ListTextPeers:input_type -> reparto.v1.ListTextPeersRequest
-	50,  // 104: reparto.v1.AdminService.ReportTextPeers:input_type -> reparto.v1.ReportTextPeersRequest
-	10,  // 105: reparto.v1.AdminService.ListWorkers:output_type -> reparto.v1.ListWorkersResponse
-	24,  // 106: reparto.v1.AdminService.ListFunctions:output_type -> reparto.v1.ListFunctionsResponse
-	16,  // 107: reparto.v1.AdminService.GetPool:output_type -> reparto.v1.GetPoolResponse
-	20,  // 108: reparto.v1.AdminService.ListPoolProblems:output_type -> reparto.v1.ListPoolProblemsResponse
-	53,  // 109: reparto.v1.AdminService.GetServerInfo:output_type -> reparto.v1.GetServerInfoResponse
-	28,  // 110: reparto.v1.AdminService.PauseFunction:output_type -> reparto.v1.PauseFunctionResponse
-	30,  // 111: reparto.v1.AdminService.ResumeFunction:output_type -> reparto.v1.ResumeFunctionResponse
-	37,  // 112: reparto.v1.AdminService.SetFunctionLimits:output_type -> reparto.v1.SetFunctionLimitsResponse
-	39,  // 113: reparto.v1.AdminService.GetFunctionLimits:output_type -> reparto.v1.GetFunctionLimitsResponse
-	41,  // 114: reparto.v1.AdminService.ListKeys:output_type -> reparto.v1.ListKeysResponse
-	44,  // 115: reparto.v1.AdminService.DrainWorker:output_type -> reparto.v1.DrainWorkerResponse
-	46,  // 116: reparto.v1.AdminService.CreateCheckpoint:output_type -> reparto.v1.CreateCheckpointResponse
-	61,  // 117: reparto.v1.AdminService.ListNodes:output_type -> reparto.v1.ListNodesResponse
-	57,  // 118: reparto.v1.AdminService.GetSettings:output_type -> reparto.v1.GetSettingsResponse
-	48,  // 119: reparto.v1.AdminService.ListTextPeers:output_type -> reparto.v1.ListTextPeersResponse
-	51,  // 120: reparto.v1.AdminService.ReportTextPeers:output_type -> reparto.v1.ReportTextPeersResponse
-	105, // [105:121] is the sub-list for method output_type
-	89,  // [89:105] is the sub-list for method input_type
-	89,  // [89:89] is the sub-list for extension type_name
-	88,  // [88:89] is the sub-list for extension extendee
-	0,   // [0:88] is the sub-list for field type_name
+	22,  // 20: reparto.v1.ListProblemsResponse.problems:type_name -> reparto.v1.Problem
+	21,  // 21: reparto.v1.ListProblemsResponse.unchecked:type_name -> reparto.v1.UncheckedArea
+	8,   // 22: reparto.v1.ListProblemsResponse.coverage:type_name -> reparto.v1.Coverage
+	75,  // 23: reparto.v1.Problem.age:type_name -> google.protobuf.Duration
+	23,  // 24: reparto.v1.Problem.details:type_name -> reparto.v1.ProblemDetail
+	24,  // 25: reparto.v1.Problem.errors:type_name -> reparto.v1.ProblemError
+	75,  // 26: reparto.v1.ProblemDetail.duration:type_name -> google.protobuf.Duration
+	14,  // 27: reparto.v1.ProblemError.last:type_name -> reparto.v1.RecentError
+	76,  // 28: reparto.v1.ProblemError.time:type_name -> google.protobuf.Timestamp
+	27,  // 29: reparto.v1.ListPoolProblemsResponse.problems:type_name -> reparto.v1.PoolProblem
+	8,   // 30: reparto.v1.ListPoolProblemsResponse.coverage:type_name -> reparto.v1.Coverage
+	75,  // 31: reparto.v1.PoolProblem.waited:type_name -> google.protobuf.Duration
+	75,  // 32: reparto.v1.PoolProblem.took_alone:type_name -> google.protobuf.Duration
+	75,  // 33: reparto.v1.PoolProblem.took_lately:type_name -> google.protobuf.Duration
+	75,  // 34: reparto.v1.PoolProblem.max_wait:type_name -> google.protobuf.Duration
+	14,  // 35: reparto.v1.PoolProblem.last_error:type_name -> reparto.v1.RecentError
+	75,  // 36: reparto.v1.Running.running_for:type_name -> google.protobuf.Duration
+	31,  // 37: reparto.v1.ListFunctionsResponse.functions:type_name -> reparto.v1.Function
+	8,   // 38: reparto.v1.ListFunctionsResponse.coverage:type_name -> reparto.v1.Coverage
+	75,  // 39: reparto.v1.Function.oldest_age:type_name -> google.protobuf.Duration
+	33,  // 40: reparto.v1.Function.dispatch_latency:type_name -> reparto.v1.Latency
+	33,  // 41: reparto.v1.Function.run_time:type_name -> reparto.v1.Latency
+	38,  // 42: reparto.v1.Function.limits:type_name -> reparto.v1.FunctionLimits
+	18,  // 43: reparto.v1.Function.calls:type_name -> reparto.v1.CallRates
+	32,  // 44: reparto.v1.Function.http_statuses:type_name -> reparto.v1.HttpStatusCount
+	75,  // 45: reparto.v1.Latency.p50:type_name -> google.protobuf.Duration
+	75,  // 46: reparto.v1.Latency.p99:type_name -> google.protobuf.Duration
+	41,  // 47: reparto.v1.FunctionLimits.rate:type_name -> reparto.v1.Rate
+	41,  // 48: reparto.v1.FunctionLimits.key_rate:type_name -> reparto.v1.Rate
+	42,  // 49: reparto.v1.FunctionLimits.key_weights:type_name -> reparto.v1.KeyWeight
+	5,   // 50: reparto.v1.FunctionLimits.on_limit:type_name -> reparto.v1.OnLimit
+	6,   // 51: reparto.v1.FunctionLimits.admit:type_name -> reparto.v1.Admit
+	3,   // 52: reparto.v1.FunctionLimits.scope:type_name -> reparto.v1.Scope
+	4,   // 53: reparto.v1.FunctionLimits.key_order:type_name -> reparto.v1.KeyOrder
+	75,  // 54: reparto.v1.FunctionLimits.key_debounce:type_name -> google.protobuf.Duration
+	39,  // 55: reparto.v1.FunctionLimits.key_max_running_for:type_name -> reparto.v1.KeyMaxRunning
+	40,  // 56: reparto.v1.FunctionLimits.key_rate_for:type_name -> reparto.v1.KeyRate
+	75,  // 57: reparto.v1.FunctionLimits.default_attempt_timeout:type_name -> google.protobuf.Duration
+	75,  // 58: reparto.v1.FunctionLimits.default_retention:type_name -> google.protobuf.Duration
+	75,  // 59: reparto.v1.FunctionLimits.key_debounce_max:type_name -> google.protobuf.Duration
+	2,   // 60: reparto.v1.FunctionLimits.balance:type_name -> reparto.v1.Balance
+	75,  // 61: reparto.v1.FunctionLimits.max_wait:type_name -> google.protobuf.Duration
+	41,  // 62: reparto.v1.KeyRate.rate:type_name -> reparto.v1.Rate
+	75,  // 63: reparto.v1.Rate.per:type_name -> google.protobuf.Duration
+	38,  // 64: reparto.v1.SetFunctionLimitsRequest.limits:type_name -> reparto.v1.FunctionLimits
+	38,  // 65: reparto.v1.GetFunctionLimitsResponse.limits:type_name -> reparto.v1.FunctionLimits
+	49,  // 66: reparto.v1.ListKeysResponse.keys:type_name -> reparto.v1.Key
+	8,   // 67: reparto.v1.ListKeysResponse.coverage:type_name -> reparto.v1.Coverage
+	75,  // 68: reparto.v1.Key.next_token_in:type_name -> google.protobuf.Duration
+	75,  // 69: reparto.v1.Key.oldest_age:type_name -> google.protobuf.Duration
+	8,   // 70: reparto.v1.DrainWorkerResponse.coverage:type_name -> reparto.v1.Coverage
+	56,  // 71: reparto.v1.ListTextPeersResponse.text_peers:type_name -> reparto.v1.TextPeer
+	8,   // 72: reparto.v1.ListTextPeersResponse.coverage:type_name -> reparto.v1.Coverage
+	7,   // 73: reparto.v1.TextPeer.kind:type_name -> reparto.v1.TextPeerKind
+	75,  // 74: reparto.v1.TextPeer.first_seen_ago:type_name -> google.protobuf.Duration
+	75,  // 75: reparto.v1.TextPeer.last_seen_ago:type_name -> google.protobuf.Duration
+	56,  // 76: reparto.v1.ReportTextPeersRequest.text_peers:type_name -> reparto.v1.TextPeer
+	75,  // 77: reparto.v1.GetServerInfoResponse.uptime:type_name -> google.protobuf.Duration
+	62,  // 78: reparto.v1.GetServerInfoResponse.limits:type_name -> reparto.v1.ServerLimits
+	76,  // 79: reparto.v1.GetServerInfoResponse.time:type_name -> google.protobuf.Timestamp
+	66,  // 80: reparto.v1.GetServerInfoResponse.caller:type_name -> reparto.v1.Principal
+	8,   // 81: reparto.v1.GetServerInfoResponse.coverage:type_name -> reparto.v1.Coverage
+	61,  // 82: reparto.v1.GetServerInfoResponse.stalls:type_name -> reparto.v1.Stall
+	73,  // 83: reparto.v1.GetServerInfoResponse.missing_for_adoption:type_name -> reparto.v1.GetServerInfoResponse.MissingForAdoptionEntry
+	75,  // 84: reparto.v1.Stall.stalled_for:type_name -> google.protobuf.Duration
+	75,  // 85: reparto.v1.ServerLimits.default_timeout:type_name -> google.protobuf.Duration
+	75,  // 86: reparto.v1.ServerLimits.max_timeout:type_name -> google.protobuf.Duration
+	75,  // 87: reparto.v1.ServerLimits.heartbeat_interval:type_name -> google.protobuf.Duration
+	75,  // 88: reparto.v1.ServerLimits.reconnect_window:type_name -> google.protobuf.Duration
+	65,  // 89: reparto.v1.GetSettingsResponse.settings:type_name -> reparto.v1.Setting
+	66,  // 90: reparto.v1.GetSettingsResponse.principals:type_name -> reparto.v1.Principal
+	69,  // 91: reparto.v1.ListNodesResponse.nodes:type_name -> reparto.v1.Node
+	75,  // 92: reparto.v1.Node.last_beat_ago:type_name -> google.protobuf.Duration
+	71,  // 93: reparto.v1.Node.journals:type_name -> reparto.v1.Journal
+	70,  // 94: reparto.v1.Node.link:type_name -> reparto.v1.NodeLink
+	74,  // 95: reparto.v1.NodeLink.free_slots:type_name -> reparto.v1.NodeLink.FreeSlotsEntry
+	75,  // 96: reparto.v1.NodeLink.round_trip:type_name -> google.protobuf.Duration
+	75,  // 97: reparto.v1.NodeLink.last_heard_ago:type_name -> google.protobuf.Duration
+	77,  // 98: reparto.v1.admin_right:extendee -> google.protobuf.MethodOptions
+	9,   // 99: reparto.v1.AdminService.ListWorkers:input_type -> reparto.v1.ListWorkersRequest
+	29,  // 100: reparto.v1.AdminService.ListFunctions:input_type -> reparto.v1.ListFunctionsRequest
+	15,  // 101: reparto.v1.AdminService.GetPool:input_type -> reparto.v1.GetPoolRequest
+	19,  // 102: reparto.v1.AdminService.ListProblems:input_type -> reparto.v1.ListProblemsRequest
+	25,  // 103: reparto.v1.AdminService.ListPoolProblems:input_type -> reparto.v1.ListPoolProblemsRequest
+	59,  // 104: reparto.v1.AdminService.GetServerInfo:input_type -> reparto.v1.GetServerInfoRequest
+	34,  // 105: reparto.v1.AdminService.PauseFunction:input_type -> reparto.v1.PauseFunctionRequest
+	36,  // 106: reparto.v1.AdminService.ResumeFunction:input_type -> reparto.v1.ResumeFunctionRequest
+	43,  // 107: reparto.v1.AdminService.SetFunctionLimits:input_type -> reparto.v1.SetFunctionLimitsRequest
+	45,  // 108: reparto.v1.AdminService.GetFunctionLimits:input_type -> reparto.v1.GetFunctionLimitsRequest
+	47,  // 109: reparto.v1.AdminService.ListKeys:input_type -> reparto.v1.ListKeysRequest
+	50,  // 110: reparto.v1.AdminService.DrainWorker:input_type -> reparto.v1.DrainWorkerRequest
+	52,  // 111: reparto.v1.AdminService.CreateCheckpoint:input_type -> reparto.v1.CreateCheckpointRequest
+	67,  // 112: reparto.v1.AdminService.ListNodes:input_type -> reparto.v1.ListNodesRequest
+	63,  // 113: reparto.v1.AdminService.GetSettings:input_type -> reparto.v1.GetSettingsRequest
+	54,  // 114: reparto.v1.AdminService.ListTextPeers:input_type -> reparto.v1.ListTextPeersRequest
+	57,  // 115: reparto.v1.AdminService.ReportTextPeers:input_type -> reparto.v1.ReportTextPeersRequest
+	10,  // 116: reparto.v1.AdminService.ListWorkers:output_type -> reparto.v1.ListWorkersResponse
+	30,  // 117: reparto.v1.AdminService.ListFunctions:output_type -> reparto.v1.ListFunctionsResponse
+	16,  // 118: reparto.v1.AdminService.GetPool:output_type -> reparto.v1.GetPoolResponse
+	20,  // 119: reparto.v1.AdminService.ListProblems:output_type -> reparto.v1.ListProblemsResponse
+	26,  // 120: reparto.v1.AdminService.ListPoolProblems:output_type -> reparto.v1.ListPoolProblemsResponse
+	60,  // 121: reparto.v1.AdminService.GetServerInfo:output_type -> reparto.v1.GetServerInfoResponse
+	35,  // 122: reparto.v1.AdminService.PauseFunction:output_type -> reparto.v1.PauseFunctionResponse
+	37,  // 123: reparto.v1.AdminService.ResumeFunction:output_type -> reparto.v1.ResumeFunctionResponse
+	44,  // 124: reparto.v1.AdminService.SetFunctionLimits:output_type -> reparto.v1.SetFunctionLimitsResponse
+	46,  // 125: reparto.v1.AdminService.GetFunctionLimits:output_type -> reparto.v1.GetFunctionLimitsResponse
+	48,  // 126: reparto.v1.AdminService.ListKeys:output_type -> reparto.v1.ListKeysResponse
+	51,  // 127: reparto.v1.AdminService.DrainWorker:output_type -> reparto.v1.DrainWorkerResponse
+	53,  // 128: reparto.v1.AdminService.CreateCheckpoint:output_type -> reparto.v1.CreateCheckpointResponse
+	68,  // 129: reparto.v1.AdminService.ListNodes:output_type -> reparto.v1.ListNodesResponse
+	64,  // 130: reparto.v1.AdminService.GetSettings:output_type -> reparto.v1.GetSettingsResponse
+	55,  // 131: reparto.v1.AdminService.ListTextPeers:output_type -> reparto.v1.ListTextPeersResponse
+	58,  // 132: reparto.v1.AdminService.ReportTextPeers:output_type -> reparto.v1.ReportTextPeersResponse
+	116, // [116:133] is the sub-list for method output_type
+	99,  // [99:116] is the sub-list for method input_type
+	99,  // [99:99] is the sub-list for extension type_name
+	98,  // [98:99] is the sub-list for extension extendee
+	0,   // [0:98] is the sub-list for field type_name
 }
 
 func init() { file_reparto_v1_admin_proto_init() }
@@ -5855,13 +6532,19 @@ func file_reparto_v1_admin_proto_init() {
 	if File_reparto_v1_admin_proto != nil {
 		return
 	}
+	file_reparto_v1_admin_proto_msgTypes[15].OneofWrappers = []any{
+		(*ProblemDetail_Text)(nil),
+		(*ProblemDetail_Number)(nil),
+		(*ProblemDetail_Duration)(nil),
+		(*ProblemDetail_Flag)(nil),
+	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_reparto_v1_admin_proto_rawDesc), len(file_reparto_v1_admin_proto_rawDesc)),
 			NumEnums:      8,
-			NumMessages:   60,
+			NumMessages:   67,
 			NumExtensions: 1,
 			NumServices:   1,
 		},

@@ -22,6 +22,7 @@ const (
 	AdminService_ListWorkers_FullMethodName       = "/reparto.v1.AdminService/ListWorkers"
 	AdminService_ListFunctions_FullMethodName     = "/reparto.v1.AdminService/ListFunctions"
 	AdminService_GetPool_FullMethodName           = "/reparto.v1.AdminService/GetPool"
+	AdminService_ListProblems_FullMethodName      = "/reparto.v1.AdminService/ListProblems"
 	AdminService_ListPoolProblems_FullMethodName  = "/reparto.v1.AdminService/ListPoolProblems"
 	AdminService_GetServerInfo_FullMethodName     = "/reparto.v1.AdminService/GetServerInfo"
 	AdminService_PauseFunction_FullMethodName     = "/reparto.v1.AdminService/PauseFunction"
@@ -49,12 +50,15 @@ type AdminServiceClient interface {
 	// ListWorkers lists the connected workers, ordered by worker_id.
 	ListWorkers(ctx context.Context, in *ListWorkersRequest, opts ...grpc.CallOption) (*ListWorkersResponse, error)
 	// ListFunctions lists the functions that have a worker, a task or limits, ordered by name,
-	// with their queues, rates and latencies.
+	// with their queues, rates and latencies. One whose workers have left stays while it loses calls.
 	ListFunctions(ctx context.Context, in *ListFunctionsRequest, opts ...grpc.CallOption) (*ListFunctionsResponse, error)
 	// GetPool compares the workers of one function, and lists the recent errors of its calls. Both
 	// lists are empty for a function that the balancer does not know.
 	GetPool(ctx context.Context, in *GetPoolRequest, opts ...grpc.CallOption) (*GetPoolResponse, error)
-	// ListPoolProblems lists what is wrong with the pools of all functions at this moment.
+	// ListProblems lists what is wrong at this moment: with the balancer, its workers, its queues, and
+	// the stored tasks and schedules. It reads the store for up to 3 s, so poll the metrics instead.
+	ListProblems(ctx context.Context, in *ListProblemsRequest, opts ...grpc.CallOption) (*ListProblemsResponse, error)
+	// ListPoolProblems lists those of them whose area is "pools". It does not read the store.
 	ListPoolProblems(ctx context.Context, in *ListPoolProblemsRequest, opts ...grpc.CallOption) (*ListPoolProblemsResponse, error)
 	// GetServerInfo returns the balancer's version, load and limits.
 	GetServerInfo(ctx context.Context, in *GetServerInfoRequest, opts ...grpc.CallOption) (*GetServerInfoResponse, error)
@@ -133,6 +137,16 @@ func (c *adminServiceClient) GetPool(ctx context.Context, in *GetPoolRequest, op
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(GetPoolResponse)
 	err := c.cc.Invoke(ctx, AdminService_GetPool_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *adminServiceClient) ListProblems(ctx context.Context, in *ListProblemsRequest, opts ...grpc.CallOption) (*ListProblemsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ListProblemsResponse)
+	err := c.cc.Invoke(ctx, AdminService_ListProblems_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -281,12 +295,15 @@ type AdminServiceServer interface {
 	// ListWorkers lists the connected workers, ordered by worker_id.
 	ListWorkers(context.Context, *ListWorkersRequest) (*ListWorkersResponse, error)
 	// ListFunctions lists the functions that have a worker, a task or limits, ordered by name,
-	// with their queues, rates and latencies.
+	// with their queues, rates and latencies. One whose workers have left stays while it loses calls.
 	ListFunctions(context.Context, *ListFunctionsRequest) (*ListFunctionsResponse, error)
 	// GetPool compares the workers of one function, and lists the recent errors of its calls. Both
 	// lists are empty for a function that the balancer does not know.
 	GetPool(context.Context, *GetPoolRequest) (*GetPoolResponse, error)
-	// ListPoolProblems lists what is wrong with the pools of all functions at this moment.
+	// ListProblems lists what is wrong at this moment: with the balancer, its workers, its queues, and
+	// the stored tasks and schedules. It reads the store for up to 3 s, so poll the metrics instead.
+	ListProblems(context.Context, *ListProblemsRequest) (*ListProblemsResponse, error)
+	// ListPoolProblems lists those of them whose area is "pools". It does not read the store.
 	ListPoolProblems(context.Context, *ListPoolProblemsRequest) (*ListPoolProblemsResponse, error)
 	// GetServerInfo returns the balancer's version, load and limits.
 	GetServerInfo(context.Context, *GetServerInfoRequest) (*GetServerInfoResponse, error)
@@ -349,6 +366,9 @@ func (UnimplementedAdminServiceServer) ListFunctions(context.Context, *ListFunct
 }
 func (UnimplementedAdminServiceServer) GetPool(context.Context, *GetPoolRequest) (*GetPoolResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method GetPool not implemented")
+}
+func (UnimplementedAdminServiceServer) ListProblems(context.Context, *ListProblemsRequest) (*ListProblemsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ListProblems not implemented")
 }
 func (UnimplementedAdminServiceServer) ListPoolProblems(context.Context, *ListPoolProblemsRequest) (*ListPoolProblemsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListPoolProblems not implemented")
@@ -460,6 +480,24 @@ func _AdminService_GetPool_Handler(srv interface{}, ctx context.Context, dec fun
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(AdminServiceServer).GetPool(ctx, req.(*GetPoolRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _AdminService_ListProblems_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ListProblemsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AdminServiceServer).ListProblems(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: AdminService_ListProblems_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AdminServiceServer).ListProblems(ctx, req.(*ListProblemsRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -716,6 +754,10 @@ var AdminService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "GetPool",
 			Handler:    _AdminService_GetPool_Handler,
+		},
+		{
+			MethodName: "ListProblems",
+			Handler:    _AdminService_ListProblems_Handler,
 		},
 		{
 			MethodName: "ListPoolProblems",

@@ -13,6 +13,7 @@ import (
 	"reparto/internal/core/schedule"
 	"reparto/internal/core/task"
 	"reparto/internal/engine/dispatch"
+	"reparto/internal/engine/problem"
 	"reparto/internal/wire/convert"
 	"reparto/internal/wire/remedy"
 )
@@ -61,7 +62,7 @@ func (s *Explainer) Explain(ctx context.Context, x *dispatch.Explanation) (*pb.E
 	}
 	if x.Overdue {
 		resp.Explanation += " The attempt's time has run out, and the task waits for its handler to return: " +
-			dispatch.OverdueCure + "."
+			problem.HungCure + "."
 	} else if len(x.StuckAt) > 0 {
 		resp.Explanation += fmt.Sprintf(" The handler of an attempt that has ended has not returned, and still occupies a slot at worker %s.", strings.Join(x.StuckAt, ", "))
 	}

@@ -6,7 +6,7 @@
 //	defer c.Close()
 //
 // A Console makes all its calls as the signed-in caller, so it shows and does nothing that
-// this caller could not do by gRPC. Only the charts, the number of slots and the health of other balancers
+// this caller could not do by gRPC. Only the charts and the number of slots
 // come directly from the balancers, on pages whose calls need the right to observe.
 //
 // The pages are HTML from templates; forms and links work
@@ -23,7 +23,6 @@ import (
 	"google.golang.org/grpc"
 
 	"reparto/internal/border/console/session"
-	"reparto/internal/border/console/survey"
 	"reparto/internal/engine/mail"
 )
 
@@ -36,6 +35,9 @@ type Options struct {
 	Connect func(r *http.Request, token string) grpc.ClientConnInterface
 	// Balancer is the address of the gRPC port, for the command lines that pages show. Default: they show none.
 	Balancer string
+	// CommandFlags returns the flags with which an advised command reaches the balancer, for a user who has reached the
+	// console at host. It is called concurrently. Default: none.
+	CommandFlags func(host string) []string
 	// TraceURL is the address of a trace in a viewer, with {trace_id} in place of its ID; see
 	// CheckTraceURL. Default: pages show the ID without a link.
 	TraceURL string
@@ -47,9 +49,9 @@ type Options struct {
 	// Slots returns the number of all slots and of the free ones. It is called concurrently.
 	// Default: the overview shows no number.
 	Slots func() (all, free int)
-	// Health is what other balancers show of this one. It is called concurrently. Default: no problem.
+	// Health is what the consoles of 0.11.0 show of this balancer. It is called concurrently. Default: no problem.
 	Health func() Health
-	// Others are the balancers that share the store, for their charts, slots and health. Default: none.
+	// Others are the balancers that share the store, for their charts and slots. Default: none.
 	Others mail.Carrier
 	// Sessions is their store, so that a sign-in is valid at all of them. Default: it is valid here.
 	Sessions session.Store
@@ -68,7 +70,7 @@ type Console struct {
 	attempts  attempts
 	shared    sharedUpdates
 	history   history
-	surveys   struct{ cluster, own survey.Cache }
+	problems  struct{ cluster, own problemCache }
 	assets    map[string]asset
 	largeRuns chan struct{} // has a value for each page that reads one
 

@@ -2,6 +2,7 @@ package console
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"html/template"
 	"slices"
@@ -10,7 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	pb "reparto/gen/reparto/v1"
-	"reparto/internal/border/console/survey"
+	"reparto/internal/api/survey"
 )
 
 // failuresData is the data of the template "failures".
@@ -92,7 +93,10 @@ func (cl *clients) failureGroups(selected *pb.TaskFilter) (_ *pb.ListFailureReas
 	if err != nil || req.GetPageToken() != "" || selected.GetParentId() != "" || selected.GetNoParent() {
 		return resp, false, err
 	}
-	children, err := survey.FailedChildren(cl.r.Context(), cl.tasks, selected)
+	list := func(ctx context.Context, req *pb.ListTasksRequest) (*pb.ListTasksResponse, error) {
+		return cl.tasks.ListTasks(ctx, req)
+	}
+	children, err := survey.FailedChildren(cl.r.Context(), list, selected)
 	resp.Reasons = addToGroups(resp.GetReasons(), children)
 	return resp, err != nil, nil
 }

@@ -107,6 +107,14 @@ func (lc locale) percent(share float64) string {
 	return lc.decimal(math.Round(100*share)) + " %"
 }
 
+// counted returns a number with its noun.
+func (lc locale) counted(n int64, one, many string) string {
+	if n == 1 {
+		return lc.T[one]
+	}
+	return fmt.Sprintf(lc.T[many], lc.number(n))
+}
+
 // perSecond formats a rate that is not 0.
 func (lc locale) perSecond(rate float64) string {
 	if rate < 0.1 {

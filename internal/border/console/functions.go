@@ -39,7 +39,7 @@ func (lc locale) rows(functions []*pb.Function) []functionRow {
 			Queued: lc.number(f.Queued), Running: lc.number(f.Running), In: lc.decimal(f.SubmittedPerSecond), Out: lc.decimal(f.FinishedPerSecond),
 			Oldest: lc.span(f.OldestAge), Run: lc.span(f.RunTime.GetP50()), RunP99: lc.span(f.RunTime.GetP99()), Workers: lc.number(int64(f.Workers)),
 			QueuedBar: bar(running, all, most), RunningBar: bar(0, running, most),
-			CallsSucceed: lc.successShare(f.GetCalls()), LosesCalls: losesCalls(f.GetCalls()),
+			CallsSucceed: lc.successShare(f), LosesCalls: losesCalls(f.GetCalls()) || answersWithErrors(f),
 		}
 	}
 	return rows
@@ -114,7 +114,7 @@ func (p *page) function() (any, error) {
 }
 
 func (lc locale) functionFigures(s *situation, f *pb.Function) []figure {
-	stored := s.failures(f.Name).Failed
+	stored := s.failures(f.Name)
 	failed := lc.failedFigure(s, f.Name, stored)
 	failed.Path = tasksPath(f.Name, "FAILED")
 	if stored == 0 && s.tallies[f.Name].Calls.WithError > 0 {

@@ -53,8 +53,6 @@ type Reading struct {
 	Calls                         CallCounts
 	// Present numbers of tasks.
 	Queued, Running int
-	// Workers is how many offer the function; 0 in Sample.All.
-	Workers int
 	// Recent 99th percentiles of the time to the assignment, and from then to the result.
 	Wait, Run time.Duration
 }
@@ -81,7 +79,6 @@ func (r Reading) since(a Reading) Reading {
 		r.RevivedFailed = max(r.RevivedFailed-a.RevivedFailed, 0)
 		r.RevivedExpired = max(r.RevivedExpired-a.RevivedExpired, 0)
 	}
-	r.Workers = 0
 	return r
 }
 
@@ -231,11 +228,8 @@ func (t tally) plus(o tally) tally {
 	return tally{t.Failed + o.Failed, t.Expired + o.Expired, t.Retried + o.Retried, t.Calls.plus(o.Calls, 1)}
 }
 
-// withoutCalls returns the failures of the other tasks. Calls can't be retried by hand, so they need nobody once their
-// trouble is over.
-func (t tally) withoutCalls() tally {
-	return tally{Failed: t.Failed - t.Calls.Failed, Expired: t.Expired - t.Calls.Expired, Retried: t.Retried}
-}
+// failedJobs returns the failed tasks that were no calls.
+func (t tally) failedJobs() int64 { return t.Failed - t.Calls.Failed }
 
 // tallies returns those of the last hour by function, and for "" those of all functions together.
 func (h *history) tallies() map[string]tally {
@@ -254,16 +248,4 @@ func (h *history) tallies() map[string]tally {
 		}
 	}
 	return all
-}
-
-// unserved returns some functions that had queued tasks and no worker at the last sample.
-func (h *history) unserved() (names []string) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	for _, r := range h.last.Functions {
-		if r.Queued > 0 && r.Workers == 0 && len(names) < maxOfAKind {
-			names = append(names, r.Function)
-		}
-	}
-	return names
 }

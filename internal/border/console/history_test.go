@@ -27,7 +27,7 @@ func TestOverview_OpenedAfterAnHour_ShowsTheLastTenMinutes(t *testing.T) {
 		time.Sleep(time.Hour + time.Second)
 		shown := httptest.NewRecorder()
 		c.ServeHTTP(shown, httptest.NewRequest(http.MethodGet, "/console/", nil))
-		for _, want := range []string{`"failed">7,200<`, "\n595|5000|8|0|2\n", `Other functions: 7,200 failed tasks`, `>3 of 8 slots free<`, `"top 0">10<`, `points="0,20 5,20 `, ` 595,80 600,80 "`} {
+		for _, want := range []string{`"failed">7,200<`, "\n595|5000|8|0|2\n", `>3 of 8 slots free<`, `"top 0">10<`, `points="0,20 5,20 `, ` 595,80 600,80 "`} {
 			if !strings.Contains(shown.Body.String(), want) {
 				t.Errorf("the page lacks %s: %s", want, shown.Body)
 			}

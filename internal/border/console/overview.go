@@ -47,9 +47,6 @@ func (p *page) overview() (any, error) {
 	d := &overviewData{
 		Server: p.info, Uptime: p.span(p.info.GetUptime()), Figures: p.totals(s, totals), Charts: p.charts(s, p.T["SlowestP99"]), Problems: p.problems(s, ""),
 	}
-	if resp.GetNextPageToken() != "" {
-		d.Problems.Unchecked = append(d.Problems.Unchecked, fmt.Sprintf(p.T["TooManyToCheck"], p.T["Functions"]))
-	}
 	slices.SortStableFunc(functions, func(a, b *pb.Function) int {
 		return cmp.Or(cmp.Compare(b.GetQueued()+b.GetRunning(), a.GetQueued()+a.GetRunning()), cmp.Compare(b.GetSubmitted(), a.GetSubmitted()))
 	})
@@ -72,13 +69,12 @@ func (p *page) totals(s *situation, totals *pb.GetServerInfoResponse) []figure {
 	if p.c.o.Slots != nil {
 		slots = fmt.Sprintf(p.T["SlotsFree"], p.number(int64(free)), p.number(int64(all)))
 	}
-	named, others := s.failedInLastHour()
-	failed := p.failedFigure(s, "", named+others)
+	failed := p.failedFigure(s, "", s.failedInLastHour())
 	failed.Path = "/console/failures"
 	if failed.Note != "" {
 		failed.Note += "; "
 	}
-	failed.Note += fmt.Sprintf(p.T["CanBeRetried"], p.bound(s.Failed.Kept, s.Failed.KeptAll))
+	failed.Note += fmt.Sprintf(p.T["CanBeRetried"], p.bound(s.listed.GetFailedTasks(), s.listed.GetFailedTasksExact()))
 	return []figure{
 		failed,
 		{Key: "queued", Name: p.T["Queued"], Value: p.number(totals.GetQueued()), Note: p.oldest(totals.GetQueued(), oldest), Path: tasksPath("", "QUEUED")},

@@ -2,6 +2,7 @@ package console
 
 import (
 	"fmt"
+	"net/http"
 	"strings"
 
 	pb "reparto/gen/reparto/v1"
@@ -13,12 +14,13 @@ const poolRows = 25
 
 // poolData is the data of the template "pool": the calls and the workers of a function.
 type poolData struct {
-	Calls   []callRate
-	workers figuresTable
-	Errors  []callErrorsRow
+	Calls    []callRate
+	Statuses []callRate
+	workers  figuresTable
+	Errors   []callErrorsRow
 }
 
-// callRate describes the calls with one outcome.
+// callRate describes the calls with one outcome, or the answers with one HTTP status.
 type callRate struct {
 	Name, Share, Rate string
 	Bad               bool
@@ -41,7 +43,7 @@ func (p *page) pool(f *pb.Function) (*poolData, error) {
 	if err != nil {
 		return nil, err
 	}
-	d := &poolData{Calls: p.callRates(f.GetCalls()), workers: p.poolTable(resp)}
+	d := &poolData{Calls: p.callRates(f), Statuses: p.statuses(f), workers: p.poolTable(resp)}
 	for _, group := range resp.GetErrors() {
 		d.Errors = append(d.Errors, p.callErrors(group, resp.GetCoverage()))
 	}
@@ -89,22 +91,65 @@ const notableShare = 0.05
 
 func losesCalls(r *pb.CallRates) bool { return lostCalls(r) > notableShare*allCalls(r) }
 
-// successShare formats the share of the calls that have succeeded; "–" if there were none.
-func (lc locale) successShare(r *pb.CallRates) string {
+// answers returns how many answers the HTTP servers of a function have given lately, and how many were errors.
+func answers(f *pb.Function) (all, errors float64) {
+	for _, c := range f.GetHttpStatuses() {
+		all += float64(c.GetCount())
+		if c.GetStatus() >= http.StatusBadRequest {
+			errors += float64(c.GetCount())
+		}
+	}
+	return all, errors
+}
+
+// answersWithErrors reports whether most answers were errors. Fewer may be the callers' own.
+func answersWithErrors(f *pb.Function) bool {
+	all, errors := answers(f)
+	return errors > all/2
+}
+
+// successShare formats the share of the calls that have succeeded, also by their HTTP status; "–" if there were none.
+func (lc locale) successShare(f *pb.Function) string {
+	r := f.GetCalls()
 	if allCalls(r) == 0 {
 		return "–"
 	}
-	return lc.percent(r.GetSucceeded() / allCalls(r))
+	share := r.GetSucceeded() / allCalls(r)
+	if all, errors := answers(f); all > 0 {
+		share = min(share, 1-errors/all)
+	}
+	return lc.percent(share)
+}
+
+// statuses returns the HTTP statuses with which the servers of a function have answered.
+func (lc locale) statuses(f *pb.Function) (rows []callRate) {
+	all, _ := answers(f)
+	for _, c := range f.GetHttpStatuses() {
+		code := int(c.GetStatus())
+		row := callRate{
+			Name: fmt.Sprint(code, " ", http.StatusText(code)), Share: lc.percent(float64(c.GetCount()) / all),
+			Rate: lc.number(c.GetCount()), Bad: code >= http.StatusBadRequest && answersWithErrors(f),
+		}
+		if code == 0 {
+			row.Name = lc.T["OtherStatuses"]
+		}
+		rows = append(rows, row)
+	}
+	return rows
 }
 
 // callRates returns the outcomes that calls have had.
-func (lc locale) callRates(r *pb.CallRates) (all []callRate) {
+func (lc locale) callRates(f *pb.Function) (all []callRate) {
+	r, success := f.GetCalls(), "Succeeded"
+	if len(f.GetHttpStatuses()) > 0 {
+		success = "CallAnswered" // perhaps with an error
+	}
 	for _, outcome := range []struct {
 		word   string
 		rate   float64
 		isLost bool
 	}{
-		{"Succeeded", r.GetSucceeded(), false},
+		{success, r.GetSucceeded(), false},
 		{"Failed", r.GetFailed(), true},
 		{"CallTimedOut", r.GetTimedOut(), true},
 		{"CallNotStarted", r.GetNotStarted(), true},

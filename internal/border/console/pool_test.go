@@ -53,40 +53,20 @@ func TestFunction_PoolInTrouble_ShowsCallsWorkersAndErrors(t *testing.T) {
 	}
 }
 
-func TestProblems_OfPools_SayWhatIsWrongAndWhatCuresIt(t *testing.T) {
-	c := (&canned{answers: []proto.Message{
-		&pb.ListFunctionsResponse{
-			Functions: []*pb.Function{{Name: "ocr"}, {Name: "queued", Queued: 3}}, Coverage: &pb.Coverage{Node: "a", Nodes: []string{"a", "b", "old"}},
-		},
-		&pb.ListPoolProblemsResponse{Truncated: true, Coverage: &pb.Coverage{OutdatedNodes: []string{"old"}}, Problems: []*pb.PoolProblem{
-			{Kind: "overloaded", Function: "ocr", Node: "b", Waited: seconds(5), CallerHungUp: true, Command: "reparto cure"},
-			{
-				Kind: "too_many_slots", Function: "embed", Node: "a", WorkerId: "w", Slots: 512, TookAlone: seconds(2), TookLately: seconds(14),
-				MaxWait: seconds(6), LimitsInFile: true,
-			},
-			{Kind: "max_wait", Function: "tts", Node: "a", MaxWait: seconds(6)},
-			{Kind: "function_failing", Function: "rank", Node: "a", LastError: &pb.RecentError{Reason: "PANIC", Message: "nil map", Ago: seconds(2)}},
-			{Kind: "worker_failing", Function: "ocr", Node: "a", WorkerId: "gpu-4", Command: "reparto drain gpu-4"},
-			{Kind: "function_failing", Function: "chat", Node: "a", LastError: &pb.RecentError{Reason: "ATTEMPT_TIMEOUT"}},
-			{Kind: "unserved", Function: "off", Node: "a", Paused: true, Command: "reparto resume off"},
-			{Kind: "unserved", Function: "queued", Node: "a"},
-			{Kind: "timeouts", Function: "asr", Node: "a"},
-			{Kind: "of_a_later_version", Function: "new", Node: "b", Problem: "it is odd", Remedy: "look"},
-		}},
-	}}).console(t, Options{})
-	overload := "ocr at b is overloaded: its calls wait about 5 s, and start too late for their callers. They hang up"
-	shows(t, load(t, c, ""), overload, "start too late: reparto cure",
-		"w has 512; a call takes 2 s at an idle worker, and now 14 s", "max-running: N balance: least-busy max-wait: 6s Set that in the file",
-		"tts at a: calls reach the max-wait of 6 s", "rank at a is failing", "Last error, 2 s ago : PANIC nil map",
-		"gpu-4 at a is failing: five or more tasks of ocr", "reparto drain gpu-4", "asr at a: over a fifth", "new at b: it is odd: look",
-		"since. Check what the handler waits for", "off at a is paused, so its calls are lost. Resume it: reparto resume off",
-		"No worker offers queued. Tasks that wait: 3.", "!queued at a",
-		"Pools of workers: too many to check all.", "Not fully checked: old.", "!No problems")
-	shows(t, load(t, c, "function?name=ocr"), overload, "reparto drain gpu-4", "!embed", "!rank")
+func TestFunction_ServerAnswersWithErrors_ShowsItsStatusesAndNoSuccess(t *testing.T) {
+	c := (&canned{answers: []proto.Message{&pb.ListFunctionsResponse{Functions: []*pb.Function{{
+		Name: "/http/llm", Calls: &pb.CallRates{Succeeded: 2},
+		HttpStatuses: []*pb.HttpStatusCount{{Status: 200, Count: 12}, {Status: 401, Count: 108}},
+	}}}}}).console(t, Options{})
+	shows(t, load(t, c, "function?name=/http/llm"), "Answered by the server 100 %", "200 OK 10 % 12 401 Unauthorized 90 % 108")
+	list := load(t, c, "functions")
+	if shows(t, list, "10 %", "!100 %"); !strings.Contains(list, `class="number bad" data-label="Calls that succeed"`) {
+		t.Errorf("the list of functions has no red share: %s", list)
+	}
 }
 
 func TestProblems_CallsHaveFailed_AreCountedButNeedNobody(t *testing.T) {
-	balancer := &canned{answers: []proto.Message{&pb.ListFunctionsResponse{Functions: []*pb.Function{{Name: "ocr"}}}}}
+	balancer := &canned{answers: []proto.Message{&pb.ListFunctionsResponse{Functions: []*pb.Function{{Name: "ocr"}}}, &pb.ListProblemsResponse{FailedTasksExact: true}}}
 	c, now := balancer.console(t, Options{}), time.Now()
 	sample := func(r Reading) {
 		now = now.Add(sampleTime)
@@ -98,7 +78,7 @@ func TestProblems_CallsHaveFailed_AreCountedButNeedNobody(t *testing.T) {
 	sample(Reading{Failed: 11, Expired: 225, Calls: CallCounts{Failed: 11, Expired: 225, WithError: 676}})
 	shows(t, load(t, c, ""), "Failed in the last hour 675 calls among them: 675; 0 kept", "No problems found.")
 	page := load(t, c, "function?name=ocr")
-	shows(t, page, "Failed in the last hour 675 calls among them: 675", "!Problems", "!The store has none")
+	shows(t, page, "Failed in the last hour 675 calls among them: 675", "!Problems")
 	if strings.Contains(page, `<div class="bad">`) {
 		t.Error("the figure is red")
 	}
@@ -109,7 +89,7 @@ func TestProblems_CallsHaveFailed_AreCountedButNeedNobody(t *testing.T) {
 		t.Errorf("the chart lacks the calls that have timed out: %v", points)
 	}
 	sample(Reading{Failed: 13, Expired: 225, Calls: CallCounts{Failed: 11, Expired: 225, WithError: 676}})
-	shows(t, load(t, c, ""), "Failed in the last hour 677 calls among them: 675", "ocr: 2 failed tasks in the last hour.")
+	shows(t, load(t, c, ""), "Failed in the last hour 677 calls among them: 675")
 }
 
 func TestWorker_RecentTasks_AreOnItsPageAndInTheList(t *testing.T) {

@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"regexp"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -24,6 +25,7 @@ import (
 	"reparto/internal/core/task"
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/engine/mail"
+	"reparto/internal/engine/problem"
 	"reparto/internal/store/memory"
 	"reparto/internal/store/storetest"
 )
@@ -56,7 +58,7 @@ func TestProblems_StoredFailures_AreCountedByFunctionForAnHour(t *testing.T) {
 	storetest.Write(t, store, ended("a", "sum", task.Failed, time.Minute), ended("b", "sum", task.Failed, 59*time.Minute),
 		ended("c", "sum", task.Failed, 61*time.Minute), ended("d", "old", task.Failed, 2*time.Hour), ended("e", "mail", task.Expired, 0))
 	_, _, page := open(t, store, nil).get("")
-	shows(t, page, "Failed in the last hour 2 4 kept for a retry", "sum: 2 failed tasks in the last hour. Show 2 × X · KeyError message of a", "mail: 1 expired task", "!old:", "!No problems")
+	shows(t, page, "Failed in the last hour 2 4 kept for a retry", "sum: 2 failed tasks in the last hour.", "reparto list --function sum --state failed Show 2 × X · KeyError message of a", "mail: 1 expired task", "!old:", "!No problems")
 	if !strings.Contains(page, `href="/console/tasks/a"`) {
 		t.Error("the last failure is no link")
 	}
@@ -105,6 +107,9 @@ func TestProblems_TasksWait_LinkToTheOldest(t *testing.T) {
 	young.Seq++
 	storetest.Write(t, store, storetest.New(old), storetest.New(young))
 	s := open(t, store, nil)
+	if _, err := s.backend.PauseFunction(t.Context(), old.Function, true); err != nil {
+		t.Fatal(err)
+	}
 	_, _, page := s.get("")
 	link := regexp.MustCompile(`href="/console/([^"]*)">Oldest tasks`).FindStringSubmatch(page)
 	if link == nil {
@@ -118,11 +123,11 @@ func TestProblems_TasksWait_LinkToTheOldest(t *testing.T) {
 type canned struct {
 	grpc.ClientConnInterface
 	answers  []proto.Message
-	listings atomic.Int64 // calls of ListTasks
+	listings atomic.Int64 // calls of ListProblems
 }
 
 func (c *canned) Invoke(_ context.Context, method string, _, reply any, _ ...grpc.CallOption) error {
-	if method == pb.TaskService_ListTasks_FullMethodName {
+	if method == pb.AdminService_ListProblems_FullMethodName {
 		c.listings.Add(1)
 	}
 	for _, a := range c.answers {
@@ -149,32 +154,59 @@ func load(t *testing.T, c *Console, path string) string {
 	return w.Body.String()
 }
 
-func TestProblems_QueuesWorkersAndSchedules_AreNamedIfInTrouble(t *testing.T) {
-	minute, longAgo := durationpb.New(time.Minute), timestamppb.New(time.Now().Add(-2*time.Hour))
-	skipped := &pb.ScheduleRun{Status: pb.RunStatus_RUN_STATUS_SKIPPED_OVERLAP, Skipped: 7, ScheduledTime: longAgo}
+func TestProblemLooks_EachKind_HasAHeadingAndATranslationWithTheSameValues(t *testing.T) {
+	values := func(texts ...string) []string {
+		names := regexp.MustCompile(`[{ $]\.([a-z_]+)`).FindAllString(strings.Join(texts, ""), -1)
+		for i := range names {
+			names[i] = names[i][2:]
+		}
+		slices.Sort(names)
+		return slices.Compact(names)
+	}
+	for _, row := range problem.Table {
+		look := problemLooks[row.Kind]
+		if _, isWord := words[look.heading]; !isWord || look.text == "" || look.remedy == "" {
+			t.Errorf("%s lacks a heading or a translation", row.Kind)
+		}
+		if en, es := values(row.Text, row.Remedy), values(look.text, look.remedy); !slices.Equal(en, es) {
+			t.Errorf("%s uses %v, and its translation %v", row.Kind, en, es)
+		}
+	}
+	if len(problemLooks) != len(problem.Table) {
+		t.Errorf("%d kinds have %d translations", len(problem.Table), len(problemLooks))
+	}
+}
+
+func TestProblems_ListOfACluster_IsFormatted(t *testing.T) {
+	number := func(name string, n int64) *pb.ProblemDetail {
+		return &pb.ProblemDetail{Name: name, Value: &pb.ProblemDetail_Number{Number: n}}
+	}
+	waited := &pb.ProblemDetail{Name: "waited", Value: &pb.ProblemDetail_Duration{Duration: durationpb.New(time.Minute)}}
+	occupant := &pb.ProblemDetail{Name: "occupant", Value: &pb.ProblemDetail_Text{Text: "video"}}
+	covered := &pb.Coverage{Node: "a", Nodes: []string{"a", "b"}, OutdatedNodes: []string{"old"}}
 	c := (&canned{answers: []proto.Message{
-		&pb.ListFunctionsResponse{Functions: []*pb.Function{
-			{Name: "slow", Workers: 1, Queued: 9, OldestAge: minute},
-			{Name: "limited", Workers: 1, Queued: 2, Limited: 2, OldestAge: minute},
-			{Name: "fine", Workers: 1, Queued: 9, OldestAge: durationpb.New(time.Second)},
+		&pb.ListFunctionsResponse{Functions: []*pb.Function{{Name: "ocr"}, {Name: "video"}}},
+		&pb.ListProblemsResponse{Coverage: covered, Unchecked: []*pb.UncheckedArea{{Area: "pools"}}, Problems: []*pb.Problem{
+			{Kind: "overloaded", Severity: "severe", Function: "ocr", Node: "b", FileKeys: []string{"max-wait: 6s"}, Details: []*pb.ProblemDetail{waited}},
+			{
+				Kind: "worker_failing", Severity: "severe", Function: "ocr", Subject: "-gpu", Node: "a", Arguments: []string{"drain", "--", "-gpu"},
+				Errors: []*pb.ProblemError{{Last: &pb.RecentError{Reason: "PANIC", Message: "nil map", Ago: seconds(2)}}},
+			},
+			{Kind: "long_wait", Severity: "minor", Function: "tts", Node: "a", Details: []*pb.ProblemDetail{number("count", 1200), waited, occupant}},
+			{Kind: "of_a_later_release", Node: "b", Problem: "it is odd", Remedy: "look"},
 		}},
-		&pb.ListWorkersResponse{Workers: []*pb.Worker{
-			{WorkerId: "hung", Slots: 4, StuckSlots: 3, Running: []*pb.Running{{Function: "slow", Cancelled: true}, {Function: "fine"}}}, {WorkerId: "well"},
-		}},
-		&pb.ListSchedulesResponse{Schedules: []*pb.Schedule{
-			{ScheduleId: "failing", Failures: 5},
-			{ScheduleId: "stopped", Failures: 1, Paused: true, PausedByFailures: true},
-			{ScheduleId: "blocked", Problem: "the queue is full"},
-			{ScheduleId: "skipping", LastRuns: []*pb.ScheduleRun{skipped}},
-			{ScheduleId: "recovered", LastRuns: []*pb.ScheduleRun{{EnqueueTime: longAgo}, skipped}},
-			{ScheduleId: "by-hand", Failures: 5, Paused: true},
-		}},
-	}}).console(t, Options{})
-	shows(t, load(t, c, ""), "The workers of slow are behind. Tasks that wait: 9. The oldest has waited 60 s.", "limited is at a limit", "!of fine",
-		"hung: hung handlers hold 3 of 4 slots (slow).", "!well",
-		"failing: the last 5 runs failed.", "stopped: the last run failed; paused by failures.", "blocked: blocked (the queue is full).",
-		"skipping: 7 runs skipped (an earlier run had not ended).", "!recovered", "!by-hand")
-	shows(t, load(t, c, "function?name=slow"), "are behind", "hung handlers", "!is at a limit", "!failing", "Median run time", "Median wait", "99th percentile")
+	}}).console(t, Options{CommandFlags: func(host string) []string { return []string{"--balancer", host + ":1"} }})
+	overload := "b: ocr is overloaded: its calls wait about 60 s"
+	page := load(t, c, "")
+	shows(t, page, overload, "start too late: max-wait: 6s Set that in the file",
+		"drain it: reparto drain --balancer example.com:1 -- -gpu", "Last error, 2 s ago : PANIC nil map",
+		"a: The workers of tts are behind; tasks that wait: 1,200", "b: It is odd. Look.",
+		"Pools of workers: too many to check all.", "Not fully checked: old.", "!No problems")
+	if n := strings.Count(page, `<li class="severe">`); n != 2 {
+		t.Errorf("%d problems are red, want 2", n)
+	}
+	shows(t, load(t, c, "function?name=ocr"), overload, "reparto drain", "!tts", "!It is odd")
+	shows(t, load(t, c, "function?name=video"), "video holds their slots", "!ocr")
 }
 
 // neighbours are balancers with fixed replies.
@@ -184,8 +216,8 @@ func (neighbours) Serve(string, mail.Handler) {}
 
 func (n neighbours) AskOthers(context.Context, mail.Question) []mail.Reply[json.RawMessage] { return n }
 
-func TestProblems_OtherBalancers_AreIncludedOrNamed(t *testing.T) {
-	answer, err := json.Marshal(recent{Health: Health{StoreError: "disk full", LinkError: "refused"}, Tallies: map[string]tally{"sum": {Failed: 4}}})
+func TestFigures_OtherBalancers_AreIncludedOrNamed(t *testing.T) {
+	answer, err := json.Marshal(recent{Tallies: map[string]tally{"sum": {Failed: 4}}})
 	if err == nil {
 		answer, err = json.Marshal(answer) // as base64
 	}
@@ -195,27 +227,27 @@ func TestProblems_OtherBalancers_AreIncludedOrNamed(t *testing.T) {
 	c := (&canned{answers: []proto.Message{
 		&pb.ListFunctionsResponse{Coverage: &pb.Coverage{Node: "a", Nodes: []string{"a", "b", "c"}, SilentNodes: []string{"d"}}},
 	}}).console(t, Options{Others: neighbours{{Balancer: "b", Answer: answer}, {Balancer: "c", Err: errors.New("too old")}}})
-	shows(t, load(t, c, ""), "b: The store fails, so no tasks can be enqueued: disk full", "b: No tasks are exchanged with other balancers: refused",
-		"sum: 4 failed tasks in the last hour. The store has none", "The balancer d does not answer.", "Not fully checked: c, d.")
+	shows(t, load(t, c, ""), "Failed in the last hour 4 ", "Not fully checked: c, d.")
 }
 
 func TestProblems_EndlessFailures_CostLittleAndSaySo(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		page := &pb.ListTasksResponse{NextPageToken: "more"}
+		list := &pb.ListProblemsResponse{FailedTasks: 60, Unchecked: []*pb.UncheckedArea{{Area: "tasks"}}}
 		for i := range 20 {
-			page.Tasks = append(page.Tasks, &pb.Task{Function: fmt.Sprint("f", i), FinishTime: timestamppb.Now()})
+			failed := &pb.ProblemDetail{Name: "failed", Value: &pb.ProblemDetail_Number{Number: 3}}
+			list.Problems = append(list.Problems, &pb.Problem{Kind: "tasks_failed", Function: fmt.Sprint("f", i), Details: []*pb.ProblemDetail{failed}})
 		}
-		balancer := &canned{answers: []proto.Message{page}}
+		balancer := &canned{answers: []proto.Message{list}}
 		c := balancer.console(t, Options{})
 		shows(t, load(t, c, ""), "Failed in the last hour ≥ 60 ≥ 60 kept", "Further problems of this kind: 12.", "Failed tasks: too many to check all.")
-		perSurvey := balancer.listings.Swap(0)
+		perPage := balancer.listings.Swap(0)
 		ctx, leave := context.WithTimeout(t.Context(), 52*time.Second)
 		defer leave()
 		updates := httptest.NewRequestWithContext(ctx, http.MethodGet, "/console/", nil)
 		updates.Header.Set("Accept", "text/event-stream")
 		c.ServeHTTP(httptest.NewRecorder(), updates)
-		if n := balancer.listings.Load(); perSurvey != 6 || n != 10*perSurvey {
-			t.Errorf("%d listings for the page, and %d for 52 s of updates", perSurvey, n)
+		if n := balancer.listings.Load(); perPage != 1 || n != 10 {
+			t.Errorf("%d listings for the page, and %d for 52 s of updates", perPage, n)
 		}
 	})
 }
@@ -228,7 +260,7 @@ func TestCharts_AfterADay_ShowEachRangeAndKeepPeaks(t *testing.T) {
 		if i == samples-360 {
 			r.Queued = 77
 		}
-		h.add(start.Add(time.Duration(i)*sampleTime), Sample{Functions: []Reading{r, {Function: "idle", Workers: 1}}})
+		h.add(start.Add(time.Duration(i)*sampleTime), Sample{Functions: []Reading{r, {Function: "idle"}}})
 	}
 	for of, want := range map[timeRange]struct{ points, peak int }{lastTenMinutes: {121, 0}, lastHour: {61, 77}, lastDay: {97, 77}} {
 		points, peak := h.points("f", of), 0

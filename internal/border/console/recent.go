@@ -19,11 +19,13 @@ type recentQuestion struct {
 	Range    timeRange
 }
 
-// Health says what keeps a balancer from working. Its zero value means that nothing does.
+// Health is what the consoles of 0.11.0 ask of another balancer, since they have no list of problems.
 type Health struct {
 	StoreError, LinkError string  `json:",omitempty"`
 	Draining              bool    `json:",omitempty"`
 	Stalls                []Stall `json:",omitempty"`
+	// Unserved becomes recent.Unserved.
+	Unserved []string `json:"-"`
 }
 
 // Stall is a reason why a balancer can't make progress. Function is empty if it concerns any.
@@ -34,16 +36,16 @@ type recent struct {
 	// Points has the values of each step of the range, the latest first; nil where they are unknown.
 	Points           [][]float64
 	Slots, FreeSlots int
-	// Unserved are some functions that have queued tasks there, and no worker.
-	Unserved []string         `json:",omitempty"`
-	Tallies  map[string]tally `json:",omitempty"` // see history.tallies
+	Tallies          map[string]tally `json:",omitempty"` // see history.tallies
+	// Only 0.11.0 reads these. Unserved are some functions that have queued tasks there, and no worker.
 	Health   Health
+	Unserved []string `json:",omitempty"`
 
 	balancer string
 }
 
 func (c *Console) ownRecent(q recentQuestion) recent {
-	r, step := recent{Unserved: c.history.unserved(), Tallies: c.history.tallies()}, timeRanges[q.Range].step
+	r, step := recent{Tallies: c.history.tallies()}, timeRanges[q.Range].step
 	for _, p := range c.history.points(q.Function, q.Range) {
 		i := int((p.age + step - sampleTime/2) / step) // only the growing period has the place 0
 		r.Points = append(r.Points, make([][]float64, max(0, i+1-len(r.Points)))...)
@@ -62,6 +64,7 @@ func (c *Console) answerRecent(_ context.Context, q recentQuestion) (recent, err
 	r := c.ownRecent(q)
 	if c.o.Health != nil {
 		r.Health = c.o.Health()
+		r.Unserved = r.Health.Unserved
 	}
 	return r, nil
 }
@@ -110,14 +113,4 @@ func sumOfPoints(all []recent, of timeRange) (sum []point) {
 		}
 	}
 	return sum
-}
-
-// unservedAt returns the balancers at which a function's tasks wait without a worker.
-func unservedAt(all []recent, function string) (balancers []string) {
-	for _, r := range all {
-		if slices.Contains(r.Unserved, function) {
-			balancers = append(balancers, clean(r.balancer))
-		}
-	}
-	return balancers
 }

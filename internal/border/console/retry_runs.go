@@ -10,7 +10,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	pb "reparto/gen/reparto/v1"
-	"reparto/internal/border/console/survey"
+	"reparto/internal/api/survey"
 )
 
 // Limits of the search for the runs of children.

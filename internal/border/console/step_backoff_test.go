@@ -5,7 +5,6 @@ import (
 	"testing"
 	"time"
 
-	"reparto/internal/border/console/survey"
 	"reparto/internal/core/task"
 	"reparto/internal/store/memory"
 	"reparto/internal/store/storetest"
@@ -86,10 +85,9 @@ func TestFailures_RetriedByHand_CountOnceOrNotAtAll(t *testing.T) {
 		own := all
 		own.Function = "order"
 		h.add(time.Now().Add(time.Duration(i)*sampleTime), Sample{All: all, Functions: []Reading{own}})
-		s := situation{Survey: &survey.Survey{}, tallies: h.tallies()}
-		named, others := s.failedInLastHour()
-		if named+others != c.want || int64(len(s.failing())) != min(c.want, 1) {
-			t.Errorf("%+v: got %d and %d failures of %v", c, named, others, s.failing())
+		s := situation{tallies: h.tallies()}
+		if all, own := s.failedInLastHour(), s.failures("order"); all != c.want || own != c.want {
+			t.Errorf("%+v: got %d failures, and %d of the function", c, all, own)
 		}
 	}
 }

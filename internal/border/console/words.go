@@ -44,9 +44,10 @@ var commonWords = map[string]text{
 	"LacksOutdated": {"Missing, because too old for this page: %s.", "Sin datos, por una versión demasiado antigua para esta página: %s."},
 	"LacksLinked":   {"Missing, because no store is shared: %s.", "Sin datos, por no compartir almacén: %s."},
 	"ChartsLack":    {"Charts and the total of slots lack %s.", "Los gráficos y el total de plazas no incluyen %s."},
+	"LinkFails":     {"No tasks are exchanged with other balancers: %s", "No se intercambian tareas con otros balanceadores: %s"},
+	"StoreFails":    {"The store fails, so no tasks can be enqueued: %s", "El almacén falla y no se pueden encolar tareas: %s"},
 	"IsCutOff":      {"%s has lost the store: others may have continued the tasks that it still counts.", "%s ha perdido el almacén: otros pueden haber continuado las tareas que aún cuenta."},
 	"AtBalancer":    {"at %s", "en %s"},
-	"NoWorkerAt":    {"Tasks of %s wait at %s, where no worker offers it.", "Hay tareas de %s esperando en %s, donde ningún trabajador la ofrece."},
 
 	// Limits of a function.
 	"LimitsAndKeys": {"Limits and keys", "Límites y claves"},
@@ -343,7 +344,6 @@ var commonWords = map[string]text{
 	"Exchange":       {"Exchange of tasks", "Intercambio de tareas"},
 	"NoPeers":        {"No other balancer exchanges tasks with this one.", "Ningún otro balanceador intercambia tareas con este."},
 	"RoundTrip":      {"Round trip", "Ida y vuelta"},
-	"LinkFails":      {"No tasks are exchanged with other balancers: %s", "No se intercambian tareas con otros balanceadores: %s"},
 
 	// Settings.
 	"Setting":     {"Setting", "Opción"},

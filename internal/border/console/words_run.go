@@ -76,15 +76,7 @@ var runWords = map[string]text{
 		"Cada paso que se repite recibe una clave nueva. Así que un pago se repite, aunque solo se perdiera su respuesta.",
 	},
 	"AncestorsUpTo": {"Also retried: its ancestors, up to", "También se reintentan sus antecesoras, hasta"},
-	"CountedWithRuns": {
-		"Child tasks among them, which count with their runs: %s.",
-		"Tareas hijas entre ellas, que cuentan con sus ejecuciones: %s.",
-	},
-	"CleanUpKind": {"Clean-up", "Limpieza"},
-	"CleanUpFailed": {
-		"The clean-up %s of task %s has failed, so that task's work may not be undone.",
-		"La limpieza %s de la tarea %s ha fallado, así que su trabajo puede no haberse deshecho.",
-	},
+	"CleanUpKind":   {"Clean-up", "Limpieza"},
 	"CleanUpsRun":   {"Clean-ups that have run", "Limpiezas que se han ejecutado"},
 	"ForgetNothing": {"none: go on at the end", "ninguno: continuar al final"},
 	"PlanIncomplete": {

@@ -12,7 +12,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	pb "reparto/gen/reparto/v1"
-	"reparto/internal/border/console/survey"
+	"reparto/internal/engine/problem"
 )
 
 // workerData is a worker in the templates "workers" and "worker".
@@ -57,12 +57,16 @@ func (p *page) workers() (any, error) {
 	for i, w := range resp.Workers {
 		all[i] = p.describe(w)
 	}
-	lost := &situation{Survey: &survey.Survey{Workers: survey.Workers{Loops: resp.CrashLoops}}}
+	var lost problemsData
+	if len(resp.CrashLoops) > 0 { // otherwise the list is not worth its reads of the store
+		isLost := func(found *pb.Problem) bool { return found.GetKind() == string(problem.WorkerLost) }
+		lost.List = p.problemRows(p.listProblems(), isLost)
+	}
 	return struct {
 		Workers  []workerData
 		Problems problemsData
 		Next     string
-	}{all, problemsData{List: p.workerProblems(lost)}, p.next(resp.NextPageToken)}, nil
+	}{all, lost, p.next(resp.NextPageToken)}, nil
 }
 
 // worker shows one worker at one of its balancers, with the progress of its tasks.

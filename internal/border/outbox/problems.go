@@ -10,7 +10,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"reparto/internal/engine/stall"
+	"reparto/internal/engine/problem"
 )
 
 const (
@@ -20,20 +20,25 @@ const (
 	listedRefusals = 3
 	// maxReason is the length, in characters, to which reports and logs truncate the reason why a row was refused.
 	maxReason = 300
-
-	refusedRemedy = `remove the cause and run "reparto-outbox retry --from URL ID", ` +
-		`or delete the row with "reparto-outbox discard --from URL ID"`
 )
 
 func shorten(reason string) string { return fmt.Sprintf("%.*s", maxReason, reason) }
 
-// FindProblems returns the outbox's problems, described for operators. It reports database sessions that lock the
-// tables, refused rows, rows that have waited long, and rows that are scheduled too far ahead. `whyLate` is the cause
-// of a long wait, if the caller knows one.
-//
-// The descriptions leave out a row's age, which changes by the moment. All relays that see a problem thus report the
-// same text, and the console can show it once.
-func FindProblems(ctx context.Context, conn *pgx.Conn, whyLate string) (all []stall.Stall, _ error) {
+// stuck returns a fact about rows that stay in the outbox. The row of problem.Outbox lists the states.
+func stuck(state, subject string, details ...any) problem.Fact {
+	details = append([]any{"state", state}, details...)
+	return problem.Fact{Kind: problem.Outbox, Subject: state + " " + subject, Details: problem.Details(details...)}
+}
+
+// Unrelayed returns the fact that no relay moves the row.
+func (h Head) Unrelayed() problem.Fact {
+	return stuck("unrelayed", "", "function", h.Function, "task_id", h.TaskID, "since", h.Since.UTC().Format(time.RFC3339))
+}
+
+// FindProblems returns the outbox's problems. It reports database sessions that lock the tables, refused rows, rows
+// that have waited long, and rows that are scheduled too far ahead. `whyLate` is the cause of a long wait, if the
+// caller knows one.
+func FindProblems(ctx context.Context, conn *pgx.Conn, whyLate string) (all []problem.Fact, _ error) {
 	locks, err := findLocks(ctx, conn)
 	if err != nil || len(locks) > 0 { // stop here, since counting the rows would block on these locks
 		return locks, err
@@ -50,60 +55,39 @@ func FindProblems(ctx context.Context, conn *pgx.Conn, whyLate string) (all []st
 		all = refusedProblems(refused, s.Refused)
 	}
 	if s.Oldest >= longWait {
-		all = append(all, stall.Stall{
-			Kind: stall.Outbox,
-			Problem: fmt.Sprintf("rows that wait in the outbox: %d, the oldest since %s; %s", s.Rows,
-				s.Since.UTC().Format(time.RFC3339), cmp.Or(whyLate, "no relay keeps up with them")),
-			Remedy: `check that a relay runs, such as your application or "reparto-balancer --outbox", ` +
-				"and remove the cause that it logs; the rows then follow by themselves",
-		})
+		since := s.Since.UTC().Format(time.RFC3339)
+		all = append(all, stuck("late", "", "count", s.Rows, "since", since, "error", whyLate))
 	}
 	if s.Distant > 0 {
-		all = append(all, stall.Stall{
-			Kind:    stall.DistantRows,
-			Problem: fmt.Sprintf("rows that wait in the outbox because their time is too far ahead: %d", s.Distant),
-			Remedy: `none is needed, since they arrive before their time; ` +
-				`"reparto-outbox discard --from URL ID" withdraws one`,
-		})
+		all = append(all, problem.Fact{Kind: problem.DistantRows, Details: problem.Details("count", s.Distant)})
 	}
 	return all, nil
 }
 
 // findLocks describes the database sessions whose table locks block a relay. It leaves out autovacuum (the sessions
 // without a user), which releases its lock when another session waits.
-func findLocks(ctx context.Context, conn *pgx.Conn) ([]stall.Stall, error) {
+func findLocks(ctx context.Context, conn *pgx.Conn) ([]problem.Fact, error) {
 	const query = `SELECT DISTINCT pid, usename::text FROM pg_locks JOIN pg_stat_activity USING (pid)
 		WHERE relation IN (to_regclass($1), to_regclass($2)) AND datname = current_database() AND usename IS NOT NULL
 		AND mode IN ('ShareLock', 'ShareRowExclusiveLock', 'ExclusiveLock', 'AccessExclusiveLock') ORDER BY pid LIMIT 3`
 	rows, _ := conn.Query(ctx, query, taskTable, signalTable) // an error also shows in rows, so CollectRows returns it
-	return pgx.CollectRows(rows, func(row pgx.CollectableRow) (stall.Stall, error) {
+	return pgx.CollectRows(rows, func(row pgx.CollectableRow) (problem.Fact, error) {
 		var pid int
 		var user string
 		err := row.Scan(&pid, &user)
-		return stall.Stall{
-			Kind:    stall.Outbox,
-			Problem: fmt.Sprintf("session %d of the user %s locks the outbox", pid, user),
-			Remedy:  fmt.Sprintf("let its transaction finish, or end it with SELECT pg_terminate_backend(%d)", pid),
-		}, err
+		return stuck("locked", fmt.Sprint(pid), "session", fmt.Sprint(pid), "user", user), err
 	})
 }
 
-func refusedProblems(first []Refused, total int64) (all []stall.Stall) {
+func refusedProblems(first []Refused, total int64) (all []problem.Fact) {
 	for _, r := range first {
-		what := fmt.Sprintf("the task %s of %s", r.ID, r.Function)
-		if r.Signal != "" {
-			what = fmt.Sprintf("the signal %q for %s", r.Signal, r.ID)
-		}
-		text := what + " was refused, and stays in the outbox: " + shorten(r.Refusal)
-		all = append(all, stall.Stall{Kind: stall.Outbox, Problem: text, Remedy: refusedRemedy, Function: r.Function})
+		fact := stuck("refused", r.ID+" "+r.Signal, "task_id", r.ID, "signal", r.Signal, "error", shorten(r.Refusal))
+		fact.Function = r.Function
+		all = append(all, fact)
 	}
 	more := total - int64(len(first))
 	if more > 0 {
-		all = append(all, stall.Stall{
-			Kind:    stall.Outbox,
-			Problem: fmt.Sprint("further refused rows in the outbox: ", more),
-			Remedy:  `list them with "reparto-outbox status URL"`,
-		})
+		all = append(all, stuck("more_refused", "", "count", more))
 	}
 	return all
 }
@@ -118,7 +102,7 @@ const (
 	surveyShare = 50
 )
 
-// survey periodically searches the outbox for problems, and reports them to Options.Stalls. It runs between the relay's
+// survey periodically searches the outbox for problems, and reports them to Options.Problems. It runs between the relay's
 // transactions.
 type survey struct {
 	relay *Relay
@@ -127,12 +111,12 @@ type survey struct {
 
 func (s *survey) reportIfDue(ctx context.Context) {
 	r, began := s.relay, time.Now()
-	if r.o.Stalls == nil || began.Before(s.next) {
+	if r.o.Problems == nil || began.Before(s.next) {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, scrapeTimeout)
 	defer cancel()
-	var all []stall.Stall
+	var all []problem.Fact
 	err := r.connected(ctx, func(ctx context.Context, conn *pgx.Conn) (err error) {
 		if !s.isEmpty(ctx, conn) {
 			all, err = FindProblems(ctx, conn, s.whyLate())
@@ -143,14 +127,10 @@ func (s *survey) reportIfDue(ctx context.Context) {
 	pause := min(max(surveyPause, surveyShare*time.Since(began)), longestSurveyPause)
 	if err != nil {
 		pause = surveyPause
-		all = append(all, stall.Stall{
-			Kind:    stall.Outbox,
-			Problem: "the relay of the outbox fails: " + shorten(err.Error()),
-			Remedy:  "remove that cause; the rows wait, and the relay tries again by itself",
-		})
+		all = append(all, stuck("relay_fails", "", "error", shorten(err.Error())))
 	}
-	for _, kind := range []stall.Kind{stall.Outbox, stall.DistantRows} {
-		r.o.Stalls.Set(kind, slices.DeleteFunc(slices.Clone(all), func(x stall.Stall) bool { return x.Kind != kind })...)
+	for _, kind := range []problem.Kind{problem.Outbox, problem.DistantRows} {
+		r.o.Problems.Set(kind, slices.DeleteFunc(slices.Clone(all), func(x problem.Fact) bool { return x.Kind != kind })...)
 	}
 	s.next = time.Now().Add(pause)
 }

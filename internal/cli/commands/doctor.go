@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -111,7 +112,7 @@ func (d *doctorFlags) examine(cmd *cobra.Command) error {
 	_ = first.Close() // it was never used
 	o := doctor.Options{
 		Target: d.balancer.Target, ServerName: d.balancer.ServerName(), Timeout: d.timeout, ExpiryWarning: d.expiryWarning,
-		Idle: d.idle, Largest: d.largest,
+		Idle: d.idle, Largest: d.largest, CommandFlags: cli.PeerArguments(cmd.Flags()),
 		Dial: func(more ...grpc.DialOption) (*grpc.ClientConn, error) {
 			return d.balancer.Dial(cmd.Context(), nil, more...)
 		},
@@ -181,6 +182,9 @@ func reportExit(cmd *cobra.Command, out *watched, report *doctor.Report, err err
 // printFinding writes a finding; out keeps the error.
 func printFinding(out *watched, f doctor.Finding, asJSON bool) {
 	if asJSON {
+		if f.Command != "" {
+			f.Do += `: "` + f.Command + `"`
+		}
 		printObject(out, f)
 		return
 	}
@@ -190,7 +194,15 @@ func printFinding(out *watched, f doctor.Finding, asJSON bool) {
 		text += ". Do: " + display.Clean(f.Do)
 	}
 	width, _ := cli.TerminalSize(out.w)
-	_, _ = fmt.Fprintln(out, head+display.Wrap(text, width, len(head)))
+	switch {
+	case f.Command == "":
+		text = display.Wrap(text, width, len(head))
+	case width > len(head): // a command is never broken, so that it can be pasted
+		text = display.Wrap(text+":", width, len(head)) + "\n" + strings.Repeat(" ", len(head)) + f.Command
+	default:
+		text += `: "` + f.Command + `"`
+	}
+	_, _ = fmt.Fprintln(out, head+text)
 }
 
 func printAdvice(out *watched, a doctor.Advice, asJSON, first bool) {

@@ -42,7 +42,7 @@ func startWithFailingWorker(t *testing.T, message string) *balancer {
 
 func TestDoctor_FailingWorker_WarnsWithItsError(t *testing.T) {
 	b := startWithFailingWorker(t, "the disk is full")
-	warning := `.*\nwarn  pools +resize, worker w1: worker is failing[^\n]*HANDLER_ERROR: the disk is full\. Do: [^\n]*"\w+ drain w1".*`
+	warning := `.*\nwarn  pools +w1 is failing[^\n]*HANDLER_ERROR: the disk is full\. Do: [^\n]*"\w+ drain w1 --balancer \S+".*`
 	b.want(t, cli.OK, warning, "doctor", "--largest", "-1")
 }
 

@@ -16,5 +16,5 @@ func TestCrashLoops_WorkerLostThreeTimes_Warns(t *testing.T) {
 		}
 		s.Detach(cause)
 	}
-	b.examine(t, Options{Largest: -1}).want(t, "lost-workers", Warn, "w from 10.0.0.7 3 times (broken)")
+	b.examine(t, Options{Largest: -1}).want(t, "lost-workers", Warn, "w from 10.0.0.7 keeps dying: lost 3 times")
 }

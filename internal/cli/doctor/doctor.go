@@ -4,7 +4,7 @@
 //	report, err := doctor.Examine(ctx, doctor.Options{Target: target, Dial: dial}, print)
 //
 // An examination leaves no task, worker or pause behind. The tasks it submits are
-// refused because they name no function. The worker it registers offers a function with
+// refused because they name no function, and the balancer counts no refusal for them. The worker it registers offers a function with
 // a random name, and leaves again.
 package doctor
 
@@ -19,8 +19,10 @@ import (
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
+	"google.golang.org/grpc/metadata"
 
 	pb "reparto/gen/reparto/v1"
+	"reparto/internal/wire/feature"
 )
 
 // Status is the result of a check.
@@ -44,6 +46,8 @@ type Finding struct {
 	Said string `json:"said"`
 	// Do describes the remedy; empty if none is needed.
 	Do string `json:"do,omitempty"`
+	// Command is the command line that Do leads up to; empty if there is none.
+	Command string `json:"-"`
 	// Values holds the measurements. Each name includes its unit.
 	Values map[string]any `json:"values,omitempty"`
 }
@@ -89,6 +93,8 @@ type Options struct {
 	// Largest is the size of the largest message to try, in bytes. 0: the balancer's
 	// limit; below 0: none is tried.
 	Largest int
+	// CommandFlags are the flags with which an advised command reaches the balancer.
+	CommandFlags []string
 	// Now is the clock that the balancer's clock is compared with. Default time.Now.
 	Now func() time.Time
 }
@@ -135,7 +141,7 @@ type examination struct {
 // from Dial; the report then holds the findings up to that point.
 func Examine(ctx context.Context, o Options, notify func(Finding)) (*Report, error) {
 	e := &examination{o: o.withDefaults(), notify: notify}
-	err := e.examine(ctx)
+	err := e.examine(metadata.AppendToOutgoingContext(ctx, feature.ProbeHeader, "1"))
 	if e.firstConn != nil {
 		_ = e.firstConn.Close() // nothing was sent over it
 	}
@@ -159,7 +165,7 @@ func (e *examination) examine(ctx context.Context) (err error) {
 		return nil
 	}
 	for _, check := range []func(context.Context){
-		e.release, e.health, e.stalls, e.cluster, e.workers, e.pools, e.stuckWorkers, e.crashLoops, e.idleSlots,
+		e.release, e.health, e.adoption, e.cluster, e.workers, e.problems, e.idleSlots,
 		e.rights, e.roundTrip, e.frames, e.clock, e.spread, e.messages, e.volume, e.idle,
 	} {
 		if ctx.Err() != nil {

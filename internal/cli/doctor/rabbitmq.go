@@ -72,32 +72,19 @@ func (e *examination) cluster(ctx context.Context) {
 }
 
 func clusterFinding(resp *pb.ListNodesResponse) Finding {
-	var names, unreachable, versions []string
+	var names, versions []string
 	for _, n := range resp.Nodes {
 		if n.Name == "" { // a node journal that awaits its adoption
 			continue
 		}
 		names = append(names, n.Name)
-		if n.Link != nil && !n.Link.Connected {
-			unreachable = append(unreachable, n.Name)
-		}
 		if n.Version != "" && !slices.Contains(versions, n.Version) {
 			versions = append(versions, n.Version)
 		}
 	}
-	f := Finding{Check: "cluster", Status: Warn, Values: map[string]any{"balancers": names}}
-	switch {
-	case resp.LinkError != "":
-		f.Said, f.Do = "no tasks are exchanged with other balancers: "+resp.LinkError, "run this command with --rabbitmq URL on the balancer's machine"
-		if strings.Contains(resp.LinkError, "PostgreSQL") {
-			f.Do = "run this command with --database URL on the balancer's machine"
-		}
-	case len(unreachable) > 0:
-		f.Said, f.Do = "no answer through the link from "+strings.Join(unreachable, ", "), "see the logs of these balancers"
-	case len(versions) > 1:
-		f.Said, f.Do = "the balancers have different versions: "+strings.Join(versions, ", "), "finish the upgrade"
-	default:
-		f.Status, f.Said = OK, "balancers: "+strings.Join(names, ", ")
+	f := Finding{Check: "cluster", Status: OK, Said: "balancers: " + strings.Join(names, ", "), Values: map[string]any{"balancers": names}}
+	if len(versions) > 1 {
+		f.Status, f.Said, f.Do = Warn, "the balancers have different versions: "+strings.Join(versions, ", "), "finish the upgrade"
 	}
 	f.Said = oneLine(f.Said)
 	return f

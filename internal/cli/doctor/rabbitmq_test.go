@@ -14,8 +14,8 @@ func TestRabbitMQ_EachState_IsReportedWithARemedy(t *testing.T) {
 	version := func(product, version string) Finding {
 		return brokerVersion(&rabbit.Inspection{Product: product, Version: version})
 	}
-	peer := func(linkError string, n *pb.Node) Finding {
-		return clusterFinding(&pb.ListNodesResponse{LinkError: linkError, Nodes: []*pb.Node{{Name: "a", Version: "v1"}, {}, n}})
+	peer := func(n *pb.Node) Finding {
+		return clusterFinding(&pb.ListNodesResponse{Nodes: []*pb.Node{{Name: "a", Version: "v1"}, {}, n}})
 	}
 	for _, c := range []struct {
 		got    Finding
@@ -30,10 +30,8 @@ func TestRabbitMQ_EachState_IsReportedWithARemedy(t *testing.T) {
 		{brokerDelivery(&rabbit.Inspection{Alarm: "low on disk"}), Fail, "low on disk"},
 		{brokerDelivery(&rabbit.Inspection{Vhost: "v", User: "u", Err: errors.New("ACCESS_REFUSED")}), Fail, "set_permissions -p v u"},
 		{brokerDelivery(&rabbit.Inspection{Err: errors.New("no answer")}), Fail, "no answer"},
-		{peer("", &pb.Node{Name: "b", Link: &pb.NodeLink{Connected: true}}), OK, "balancers: a, b"},
-		{peer("", &pb.Node{Name: "b", Link: &pb.NodeLink{}}), Warn, "from b"},
-		{peer("refused", &pb.Node{Name: "b", Link: &pb.NodeLink{}}), Warn, "refused"},
-		{peer("", &pb.Node{Name: "b", Version: "v2"}), Warn, "v1, v2"},
+		{peer(&pb.Node{Name: "b", Link: &pb.NodeLink{Connected: true}}), OK, "balancers: a, b"},
+		{peer(&pb.Node{Name: "b", Version: "v2"}), Warn, "v1, v2"},
 	} {
 		if f := c.got; f.Status != c.status || !strings.Contains(f.Said+f.Do, c.text) || (f.Do == "") != (f.Status == OK) {
 			t.Errorf("got %+v, want %s with %q", f, c.status, c.text)

@@ -33,7 +33,6 @@ type assignmentExtra struct {
 	progress         Progress
 	cancelled        time.Time // when the worker was asked to stop
 	noRoom           bool      // see Saver.NoteNoRoom
-	reported         bool      // its handler is overdue, and a warning is no longer due
 }
 
 // ensureExtra returns a.extra and allocates it if necessary.

@@ -23,14 +23,6 @@ const (
 	pastRenewal         // the deadline that its worker knows has passed, but its saves have moved the real one
 )
 
-// reportHandlerAfter is how long an overdue handler may go on before it causes a warning.
-const reportHandlerAfter = 5 * time.Second
-
-// HandlerOverdue says that a handler has ignored the end of its time, and that its task waits for it.
-type HandlerOverdue struct{ Function, TaskID, WorkerID string }
-
-func (HandlerOverdue) isWarning() {}
-
 // runsExclusively reports whether the next attempt of a running task must wait for the handler of the current one.
 // A call never does, since its caller would wait too.
 func (e *entry) runsExclusively() bool {
@@ -50,16 +42,5 @@ func (s *State) awaitHandler(now time.Time, e *entry, why overdue) {
 	}
 	e.current.overdue = why
 	s.askToStop(now, e.current, reason)
-	s.setTimer(e)
-}
-
-func (e *entry) mustReportHandler() bool { return e.awaitsHandler() && !e.current.extra.reported }
-
-func (e *entry) reportHandlerAt() time.Time { return e.current.extra.cancelled.Add(reportHandlerAfter) }
-
-func (s *State) reportHandler(now time.Time, e *entry) {
-	a := e.current
-	a.extra.reported = true
-	s.Warnings.add(now, &e.fn.overdueWarning, HandlerOverdue{Function: e.fn.name, TaskID: e.task.ID, WorkerID: a.worker()})
 	s.setTimer(e)
 }

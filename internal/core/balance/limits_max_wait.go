@@ -53,7 +53,6 @@ func (s *State) endLongWait(now time.Time, e *entry) {
 	}
 	message := fmt.Sprintf("the call has not started within %v, the max-wait of function %s: %s", limit, f.name, cure)
 	failure := &task.Failure{Reason: task.ReasonTaskExpired, Message: message, Retry: true}
-	s.Warnings.reachedMaxWait(now, f)
 	s.finish(now, e, task.Outcome{State: task.Expired, Failure: failure}, task.CancelDeadline)
 }
 

@@ -67,11 +67,11 @@ func TestMaxWait_WhateverHoldsACallBack_EndsOnlyThatCall(t *testing.T) {
 	}
 }
 
-func TestMaxWait_NoWorker_SaysSoAndWarnsOnce(t *testing.T) {
+func TestMaxWait_NoWorker_SaysSo(t *testing.T) {
 	r := newRig(t, Options{}, task.FunctionLimits{MaxWait: maxWait})
 	r.wantMaxWaitAfter(maxWait, r.submit("a", 3), "no worker offers the function")
-	if got := r.s.Warnings.Take(); len(got) != 1 || got[0] != (ReachedMaxWait{Function: "f", MaxWait: maxWait}) {
-		t.Errorf("the warnings are %+v", got)
+	if got, _ := r.s.Pools.Facts(r.now, "", 1); len(got) != 1 || !got[0].Unserved {
+		t.Errorf("the facts are %+v", got)
 	}
 }
 

@@ -232,6 +232,9 @@ func (b *model) checkTotals(s *State) {
 		if !b.inUse(f.Name) {
 			b.fail("function %s still exists, without sessions and tasks", f.Name)
 		}
+		if b.isKept(f.Name) && b.totals[f.Name] == nil { // a dead pool has its earlier totals; see TestDeadPool
+			*b.totalsOf(f.Name) = withoutKindsOfFailure(f.Totals)
+		}
 		if f.Queued != len(b.waiting[f.Name]) || withoutKindsOfFailure(f.Totals) != *b.totalsOf(f.Name) {
 			b.fail("function %s has %d queued and %+v, want %d and %+v", f.Name, f.Queued, f.Totals, len(b.waiting[f.Name]), *b.totalsOf(f.Name))
 		}
@@ -247,9 +250,14 @@ func (b *model) checkTotals(s *State) {
 
 func (b *model) inUse(function string) bool {
 	_, hasSettings := b.settings.of[function]
-	return hasSettings ||
+	return hasSettings || b.isKept(function) ||
 		slices.ContainsFunc(b.sessions, func(p *modelSession) bool { return slices.Contains(p.offers, function) }) ||
 		slices.ContainsFunc(b.jobs, func(j *job) bool { return j.t.Function == function })
+}
+
+func (b *model) isKept(function string) bool {
+	f := b.functions[function]
+	return f != nil && f.pool.isKept()
 }
 
 // checkNextDeadline verifies that NextDeadline is no later than the next event, if
@@ -282,6 +290,9 @@ func (b *model) checkNextDeadline(s *State) {
 	}
 	if lapse := s.Failing.nextLapse; !lapse.IsZero() { // it may outlast the marks; the pools test when those end
 		at(lapse)
+	}
+	if release := s.Pools.former.nextRelease; !release.IsZero() {
+		at(release)
 	}
 	if len(b.kept) > 0 {
 		at(b.kept[0].keptUntil)

@@ -239,7 +239,8 @@ func TestSimulation_BadDays_RulesActOnlyWithCause(t *testing.T) {
 		x := newSchedule(rand.New(rand.NewPCG(seed, 8)).IntN)
 		o := x.s.Options()
 		o.NoOverloadReordering, o.NoFailingWorkerAvoidance = seed%8 == 1, seed%8 == 2
-		x.s, x.model, x.badDay = New(o), newModel(o, start), true
+		x.s, x.badDay = New(o), true
+		x.model = newModel(x.s, start)
 		if report := x.run(800); report != "" {
 			t.Fatalf("seed %d:\n%s", seed, report)
 		}

@@ -46,7 +46,7 @@ func newSchedule(pick func(int) int) *schedule {
 		o.MaxFunctionQueuedBytes, o.MaxBytes = 600+pick(10_000), 2000+pick(20_000)
 	}
 	s := New(o)
-	return &schedule{pick: pick, s: s, model: newModel(s.Options(), start), hasSettings: pick(4) == 0}
+	return &schedule{pick: pick, s: s, model: newModel(s, start), hasSettings: pick(4) == 0}
 }
 
 func (x *schedule) note(format string, args ...any) {
@@ -395,7 +395,7 @@ func (x *schedule) windDown() {
 		x.setSettings(function, task.FunctionLimits{})
 	}
 	s := x.s
-	memory := s.Memory().total() - s.Pools.callErrors.Bytes() // these outlast their functions
+	memory := s.Memory().total() - s.Pools.callErrors.Bytes() - s.Pools.former.bytes // these outlast their functions
 	if n := len(s.tasks.byID) + len(s.functions) + s.tasks.timers.Len() + len(s.sessions.byWorker) + s.tasks.kept.len + s.tasks.kept.bytes + memory; n > 0 || s.Counts() != (Counts{}) {
 		x.model.fail("tables are left: %+v, %d ids, %d functions, %d timers, %d kept", s.Counts(), len(s.tasks.byID), len(s.functions), s.tasks.timers.Len(), s.tasks.kept.len)
 	}

@@ -109,7 +109,7 @@ func TestSimulation_RandomSettings_AreFollowed(t *testing.T) {
 		o := x.s.Options()
 		o.MaxQueuedTasks, o.MaxFunctionQueuedTasks, o.MaxFunctionQueuedBytes, o.MaxBytes = 0, 0, 0, 0
 		x.s, x.hasSettings = New(o), true
-		x.model = newModel(x.s.Options(), start)
+		x.model = newModel(x.s, start)
 		for range 6 { // a policy needs workers to choose from
 			x.join()
 			x.checkState()

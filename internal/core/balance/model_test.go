@@ -42,6 +42,7 @@ type model struct {
 	taskCounts map[string]map[*Session]int // by function: tasks of the sessions that have been free all along
 	done       map[*Session]int64          // answers, by session
 	totals     map[string]*measure.Totals  // by function in use
+	functions  map[string]*function        // those of the State, only to see which dead pools it keeps
 	known      []assignmentRef             // the latest tokens
 }
 
@@ -97,10 +98,11 @@ type past struct {
 	noticed       time.Time
 }
 
-func newModel(o Options, now time.Time) *model {
+func newModel(s *State, now time.Time) *model {
 	return &model{
-		rules: newModelRules(), settings: newModelSettings(),
-		opt: o, now: now, ids: map[string]*job{}, waiting: map[string][]*job{}, turnsSince: map[string]map[string]map[string]int{},
+		functions: s.functions,
+		rules:     newModelRules(), settings: newModelSettings(),
+		opt: s.Options(), now: now, ids: map[string]*job{}, waiting: map[string][]*job{}, turnsSince: map[string]map[string]map[string]int{},
 		limit: map[string]int{}, waitUntil: map[string]time.Time{},
 		wantOutcomes: map[Ref]task.Outcome{}, wantCancels: map[slotKey]string{},
 		seenTokens: map[uint64]bool{}, taskCounts: map[string]map[*Session]int{}, done: map[*Session]int64{}, totals: map[string]*measure.Totals{},
@@ -139,7 +141,8 @@ func (b *model) totalsOf(function string) *measure.Totals {
 func (b *model) submit(t *task.Task, ref Ref, err error) {
 	want := b.refusal(t)
 	_, isFull := errors.AsType[*QueueFullError](err)
-	if (isFull || errors.Is(err, ErrNoWorker)) && b.inUse(t.Function) {
+	isBack := b.isKept(t.Function) && b.totals[t.Function] == nil
+	if (isFull || errors.Is(err, ErrNoWorker)) && b.inUse(t.Function) && !isBack {
 		b.totalsOf(t.Function).CountCall(measure.CallRefused, task.None)
 	}
 	if full := (*QueueFullError)(nil); errors.As(err, &full) {

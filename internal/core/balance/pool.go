@@ -21,12 +21,14 @@ const (
 )
 
 // Pools records how the calls and the workers of each function are doing. The views of it are in pool_workers.go and
-// pool_problems.go.
+// pool_facts.go.
 type Pools struct {
 	core *State
 
 	callErrors   *measure.Errors // by function; they outlast it
 	workerErrors *measure.Errors // the latest one of each function at each session
+	former       formerPools
+	statuses     int // the functions that have a poolRecord.statuses
 }
 
 // poolRecord is the part of a function that Pools keeps.
@@ -34,6 +36,11 @@ type poolRecord struct {
 	calls    measure.CallRates
 	rounds   measure.Rounds
 	troubles poolTroubles
+	trend    measure.Trend     // of its queue
+	statuses *measure.Statuses // nil until an HTTP server has answered for it
+
+	hadWorkers bool  // some session has offered it, perhaps before it was last dropped
+	keptUntil  int64 // in clock.Nanos; not 0 exactly if formerPools.kept has the function
 }
 
 // workerRecord is the part of an offer that Pools keeps.
@@ -58,9 +65,13 @@ func (p *Pools) applyOptions() {
 	p.workerErrors.SetMaxBytes(most)
 }
 
-func (p *Pools) bytes() int { return p.callErrors.Bytes() + p.workerErrors.Bytes() }
+func (p *Pools) bytes() int {
+	return p.callErrors.Bytes() + p.workerErrors.Bytes() + p.former.bytes + p.statuses*statusesBytes
+}
 
-func (p *Pools) check() error { return cmp.Or(p.callErrors.Check(), p.workerErrors.Check()) }
+func (p *Pools) check() error {
+	return cmp.Or(p.callErrors.Check(), p.workerErrors.Check(), p.checkFormer())
+}
 
 // CallErrors returns the recent errors of a function's calls, the latest first.
 func (p *Pools) CallErrors(now time.Time, function string) []measure.ErrorGroup {
@@ -78,7 +89,9 @@ func (p *Pools) attemptEnded(now time.Time, o *offer, end *attemptEnd, isBlamed 
 	if isBlamed || asksForRetry {
 		attempt.Errors = 1
 		o.record.hasErred = true
-		p.workerErrors.Add(now, subjectOf(end.session, o), end.asError())
+		latest := end.asError()
+		latest.TaskID = end.entry.task.ID
+		p.workerErrors.Add(now, subjectOf(end.session, o), latest)
 	}
 	rounds := &o.fn.pool.rounds
 	rounds.Add(now, o.fn.ring.Len())
@@ -130,6 +143,9 @@ func (p *Pools) taskEnded(now time.Time, e *entry, o *task.Outcome, stopReason s
 	outcome := e.callOutcome(now, o, stopReason)
 	p.countCall(now, e.fn, outcome, o.State)
 	e.fn.pool.troubles.callEnded(now, e, outcome)
+	if e.fn.ring.Len() == 0 && e.state == task.Queued && outcome != measure.CallCancelled {
+		p.keep(now, e.fn)
+	}
 	if outcome == measure.CallSucceeded || outcome == measure.CallerLeft || outcome == measure.CallCancelled {
 		return
 	}
@@ -187,9 +203,18 @@ func (p *Pools) refused(now time.Time, t *task.Task, f *function, err error) err
 	if t.Durable != nil && !t.Durable.Submitted {
 		return err
 	}
+	lacksWorker := errors.Is(err, ErrNoWorker)
+	if f == nil && lacksWorker {
+		f = p.recall(t.Function)
+	}
 	if f == nil {
 		p.core.measures.All.CountCall(measure.CallRefused, task.None)
 		return err
+	}
+	if lacksWorker {
+		p.refusedForLackOfWorker(now, f)
+	} else {
+		f.pool.troubles.refusedByLimit(now)
 	}
 	p.countCall(now, f, measure.CallRefused, task.None)
 	subject := measure.Subject{Function: f.name}
@@ -199,6 +224,31 @@ func (p *Pools) refused(now time.Time, t *task.Task, f *function, err error) err
 		p.callErrors.Add(now, subject, refusal)
 	}
 	return err
+}
+
+// CountNoWorker counts a call that a border has refused before Submit, because no worker offers its function. It
+// ignores a function that the State does not know, or that a worker offers.
+func (p *Pools) CountNoWorker(now time.Time, function string) {
+	f := p.core.functions[function]
+	if f == nil {
+		f = p.recall(function)
+	}
+	if f != nil && f.ring.Active() == 0 {
+		_ = p.refused(now, &task.Task{Function: function}, f, ErrNoWorker) // it returns its argument
+	}
+}
+
+// CountStatus counts the status with which an HTTP server has answered a call of a function.
+func (p *Pools) CountStatus(now time.Time, function string, status int) {
+	f := p.core.functions[function]
+	if f == nil {
+		return
+	}
+	if f.pool.statuses == nil {
+		f.pool.statuses = new(measure.Statuses)
+		p.statuses++
+	}
+	f.pool.statuses.Add(now, status)
 }
 
 // refusalReason returns the reason that a client gets for ErrNoWorker, or for an error of admission.check.

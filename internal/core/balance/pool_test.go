@@ -271,14 +271,13 @@ func TestPools_CallsAreLostWithoutService_TheProblemNamesThatCause(t *testing.T)
 				d.submit()
 			}
 			d.pass(cmp.Or(maxWait, time.Minute))
-			problems, _ := d.s.Pools.Problems(d.now, 10)
-			want := balance.Problem{Kind: balance.ProblemUnserved, Function: "f", Warning: balance.Unserved{Function: "f", Paused: paused}}
-			if !slices.Equal(problems, []balance.Problem{want}) {
+			problems := troublesOf(d.s, d.now)
+			if len(problems) != 1 || problems[0].kind != unserved || problems[0].Paused != paused {
 				t.Errorf("max-wait %v, paused %v: %+v", maxWait, paused, problems)
 			}
 			d.s.Pause(d.now, "f", false)
 			d.join("new")
-			if problems, _ = d.s.Pools.Problems(d.now, 10); len(problems) > 0 {
+			if problems = troublesOf(d.s, d.now); len(problems) > 0 {
 				t.Errorf("max-wait %v, paused %v, after the cure: %+v", maxWait, paused, problems)
 			}
 		}
@@ -323,7 +322,7 @@ func TestPools_AnotherBalancerOffersTheFunction_IsNoWorker(t *testing.T) {
 	}
 }
 
-func TestPools_ManyProblemsOfOneKind_HideNoOther(t *testing.T) {
+func TestPools_FailingWorkersAndFunction_EndByADrainAndASuccess(t *testing.T) {
 	d := newDesk(t, balance.Options{NoFailingWorkerAvoidance: true}, "a", "b", "c", "d")
 	d.serve(40, func(id string) (time.Duration, *task.Failure) {
 		if id == "a" {
@@ -337,14 +336,13 @@ func TestPools_ManyProblemsOfOneKind_HideNoOther(t *testing.T) {
 		d.answer(a, handlerError)
 	}
 	kinds := func() string {
-		problems, more := d.s.Pools.Problems(d.now, 2)
-		text := fmt.Sprint(more)
-		for _, p := range problems {
-			text += fmt.Sprint(" ", p.Function, ":", p.Kind)
+		text := ""
+		for _, p := range troublesOf(d.s, d.now) {
+			text += fmt.Sprint(p.Function, ":", p.kind, ";")
 		}
 		return text
 	}
-	if got, want := kinds(), "true g:function_failing f:worker_failing f:worker_failing"; got != want {
+	if got, want := kinds(), strings.Repeat("f:worker failing;", 3)+"g:function failing;"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 	d.s.Drain(d.s.FindSession("b"))
@@ -352,7 +350,7 @@ func TestPools_ManyProblemsOfOneKind_HideNoOther(t *testing.T) {
 	_, a := d.submit(func(t *task.Task) { t.Function = "g" })
 	d.pass(time.Millisecond)
 	d.answer(a, nil)
-	if got, want := kinds(), "false f:worker_failing"; got != want {
+	if got, want := kinds(), "f:worker failing;"; got != want {
 		t.Errorf("after two drains and one success of g: got %q, want %q", got, want)
 	}
 }
@@ -370,7 +368,6 @@ func TestPools_EndlessDistinctErrors_StayWithinTheirCountedBytes(t *testing.T) {
 		call := func(i int, f *task.Failure) {
 			_, a := d.submit(func(t *task.Task) { t.Function = functions[i%len(functions)] })
 			d.answer(a, f)
-			d.s.Warnings.Take()
 		}
 		for i := range functions { // so that the other tables have their size
 			call(i, nil)
@@ -387,7 +384,7 @@ func TestPools_EndlessDistinctErrors_StayWithinTheirCountedBytes(t *testing.T) {
 		for i := range 5 {
 			d.s.Leave(d.now, balance.Leaving{Session: d.s.FindSession(fmt.Sprint("w", i))})
 		}
-		if left := d.s.Memory().Keys; left > limit/2 {
+		if left := d.s.Memory().Keys; left > limit/2+len(functions)*150 { // their names are remembered
 			t.Errorf("%d bytes are left without workers", left)
 		}
 	}

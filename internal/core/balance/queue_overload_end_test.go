@@ -23,8 +23,8 @@ func TestOverload_OneStallWithinTheTimeLimit_ChangesNothing(t *testing.T) {
 				if got := off.tallies[0]; got.sent-got.succeeded < 8 {
 					t.Errorf("%d slots, share %v, stall %v: too few calls time out for this test", slots, share, stall)
 				}
-				if !slices.Equal(on.starts, off.starts) || len(on.warnings) > 0 {
-					t.Errorf("%d slots, share %v, stall %v: the order has changed, or %+v", slots, share, stall, on.warnings)
+				if !slices.Equal(on.starts, off.starts) || len(on.troubles) > 0 {
+					t.Errorf("%d slots, share %v, stall %v: the order has changed, or %+v", slots, share, stall, on.troubles)
 				}
 			}
 		}

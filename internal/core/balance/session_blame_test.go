@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"reparto/internal/core/balance"
+	"reparto/internal/core/balance/measure"
 	"reparto/internal/core/task"
 )
 
@@ -36,9 +37,9 @@ func TestFailing_NoOtherWorkerSucceeds_OnlyTheFunctionIsNamed(t *testing.T) {
 			callers{batch: 8, from: 0.1}, callers{rate: 20, from: 0.5, to: 3, fails: handlerError}, callers{batch: 40, from: 4, fails: handlerError}),
 	} {
 		r := p.runFor(t, 60)
-		named := warningsOf[balance.FunctionFailing](r)
-		if len(r.warnings) != 1 || len(named) != 1 || named[0].Function != "f" || named[0].TimedOut != (name == "all hang") {
-			t.Errorf("%s: warned of %+v, want only the function", name, r.warnings)
+		named := r.troublesOfKind(functionFailing)
+		if len(r.troubles) != 1 || len(named) != 1 || (named[0].Latest.Outcome == measure.CallTimedOut) != (name == "all hang") {
+			t.Errorf("%s: the troubles are %+v, want only the function", name, r.troubles)
 		}
 		if got := r.s.Failing.Of("f"); got.Workers != 0 || got.Unblamed == 0 || got.PassedOver {
 			t.Errorf("%s: listed as %+v", name, got)
@@ -51,17 +52,17 @@ func TestFailing_OutageSoonAfterABrokenWorker_TheFunctionIsNamedAgain(t *testing
 	p := poolOf(1, fixedTime, callers{batch: 4}, batch, outage).with(broken(1))
 	p.trouble.from, p.trouble.to = 5, 20
 	r := p.run(t, 0)
-	if named := warningsOf[balance.FunctionFailing](r); len(named) != 2 || !slices.Equal(r.blamed(), []string{"w0"}) {
-		t.Errorf("warned of %+v, want the function, w0, and the function again", r.warnings)
+	if last := troublesOf(r.s, r.time()); len(last) != 1 || last[0].kind != functionFailing || !slices.Equal(r.blamed(), []string{"w0"}) {
+		t.Errorf("the troubles are %+v, and at the end %+v; want w0, and then the function", r.troubles, last)
 	}
 }
 
 func TestFailing_BadJobsWithManyAttempts_EachCountsOnce(t *testing.T) {
-	for jobs, wantWarnings := range map[int]int{1: 0, 4: 0, 5: 1} {
+	for jobs, wantTroubles := range map[int]int{1: 0, 4: 0, 5: 1} {
 		bad := callers{batch: jobs, job: true, attempts: 10, fails: &task.Failure{Reason: "HANDLER_ERROR", Retry: true}}
 		r := poolOf(0, fixedTime, bad).with(withSlots(8)).run(t, 0)
-		if len(r.starts) != 10*jobs || len(r.warnings) != wantWarnings {
-			t.Errorf("%d jobs had %d attempts, and caused %+v", jobs, len(r.starts), r.warnings)
+		if len(r.starts) != 10*jobs || len(r.troubles) != wantTroubles {
+			t.Errorf("%d jobs had %d attempts, and caused %+v", jobs, len(r.starts), r.troubles)
 		}
 	}
 }
@@ -91,8 +92,8 @@ func TestFailing_NoErrorForAMinute_TheMarkEndsAndTheNextErrorRenewsIt(t *testing
 		if got := listed(r); got.Workers+got.Unblamed > 0 || got.PassedOver || hasDeadline {
 			t.Errorf("%s: after 62 s listed as %+v; a timer is left: %v", name, got, hasDeadline)
 		}
-		if got := warningsOf[balance.WorkerRecovered](r); got != nil {
-			t.Errorf("%s: nothing shows a recovery, but the warnings say %+v", name, got)
+		if r.s.Failing.HasRecovered("w0", "f") {
+			t.Errorf("%s: w0 counts as recovered, but nothing shows that", name)
 		}
 		for range r.workers {
 			r.request(0)

@@ -1,14 +1,15 @@
 package balance
 
 import (
+	"math"
 	"time"
 
 	"reparto/internal/core/balance/gate"
 )
 
 // A worker with more slots than it can serve at once has a queue of its own, for example before a lock. Under
-// overload the calls then time out inside the worker, where the balancer can't reorder them. The balancer only warns
-// of that: if it used fewer slots after timeouts, a few calls that hang would throttle a healthy pool.
+// overload the calls then time out inside the worker, where the balancer can't reorder them. The balancer only reports
+// that: if it used fewer slots after timeouts, a few calls that hang would throttle a healthy pool.
 
 const (
 	busyWorker  = 4   // an attempt may queue inside its worker if it begins beside so many others
@@ -20,6 +21,8 @@ type slotsCheck struct {
 	alone     gate.ServiceTime // of the successes that began at an idle worker
 	latest    [8]time.Duration // of the latest successes, by their number
 	successes uint
+	// perCall is the run time of the slowed successes, divided by the tasks that their worker had at their start.
+	perCall gate.ServiceTime
 
 	calls int // those that have ended in the present window
 	lost  int // those of them that took far longer at a busy worker, and timed out
@@ -35,6 +38,7 @@ func (c *slotsCheck) learn(end *attemptEnd) bool {
 		if end.entry.beside == 0 {
 			c.alone.Add(end.ran, false)
 		}
+		c.learnPerCall(end)
 	}
 	if !end.entry.isCall() {
 		return false
@@ -50,6 +54,24 @@ func (c *slotsCheck) learn(end *attemptEnd) bool {
 	mostWereLost := c.lost > slotsWindow/2
 	c.calls, c.lost = 0, 0
 	return mostWereLost && c.slowsDown()
+}
+
+// learnPerCall counts a success that has waited inside its worker. Once calls time out there, the worker may skip those
+// ahead, so later successes would make it look faster than it is.
+func (c *slotsCheck) learnPerCall(end *attemptEnd) {
+	wasSlowed := c.alone.Mean > 0 && end.entry.beside > 0 && end.ran > 2*c.alone.Mean
+	if wasSlowed && end.entry.fn.timeoutsInWorkers == 0 {
+		c.perCall.Add(end.ran/(time.Duration(end.entry.beside)+1), false)
+	}
+}
+
+// runAtOnce estimates how many calls so many workers really run at once. It is at least one for each.
+func (c *slotsCheck) runAtOnce(workers int) int {
+	each := 1.0
+	if c.perCall.Mean > 0 {
+		each = max(each, float64(c.alone.Mean)/float64(c.perCall.Mean))
+	}
+	return int(math.Round(each)) * max(workers, 1)
 }
 
 // timedOutInWorkersQueue reports whether the attempt seems to have spent its time in a queue inside its worker.

@@ -38,11 +38,9 @@ type function struct {
 	candidates *candidateTable       // nil without task.KeepLatest
 	shelves    map[task.Shelf]*shelf // its cold tasks
 
-	sound                                          soundSuccesses
-	slotsCheck                                     slotsCheck
-	timeoutsInWorkers                              wasteScore // see watchForTooManySlots
-	overloadWarning, slotsWarning                  warningPause
-	failingWarning, maxWaitWarning, overdueWarning warningPause
+	sound             soundSuccesses
+	slotsCheck        slotsCheck
+	timeoutsInWorkers wasteScore // see watchForTooManySlots
 
 	pool                poolRecord
 	submitted, finished measure.Rate
@@ -56,19 +54,21 @@ func (s *State) function(name string) *function {
 		f = &function{name: name, queue: fairQueue{maxKeys: &s.opt.MaxKeys, allKeys: &s.counts.keys}}
 		inUse := func(other string) bool { return s.functions[other] != nil }
 		f.measure = s.measures.For(name, s.opt.MaxMeasured, inUse)
+		f.pool.hadWorkers = s.Pools.former.take(name)
 		s.functions[name] = f
 		s.functionsInOrder.Add(name)
 	}
 	return f
 }
 
-// dropIfUnused drops a function that has no sessions, tasks or limits and is not paused,
-// so that names use memory only while they are needed.
+// dropIfUnused drops a function that has no sessions, tasks or limits, is not paused, and has lost no call lately after
+// its last worker has left. So names use memory only while they are needed.
 func (s *State) dropIfUnused(f *function) {
-	inUse := f.ring.Len() > 0 || f.tasks > 0 || len(f.shelves) > 0
+	inUse := f.ring.Len() > 0 || f.tasks > 0 || len(f.shelves) > 0 || f.pool.isKept()
 	hasSettings := f.paused || f.loading || f.queue.limits != nil
 	if !inUse && !hasSettings && s.functions[f.name] == f {
 		delete(s.functions, f.name)
+		s.Pools.dropped(f)
 		if f.measure != &s.measures.Common {
 			f.measure.Totals = f.measure.Totals.Plus(f.totals, 1)
 		}

@@ -42,3 +42,6 @@ func (s *State) Measures(now time.Time) []measure.Measure {
 	slices.SortFunc(list, func(a, b measure.Measure) int { return strings.Compare(a.Function, b.Function) })
 	return append(list, others)
 }
+
+// Totals returns the totals of all functions together.
+func (s *State) Totals() measure.Totals { return s.measures.All }

@@ -17,14 +17,28 @@ var (
 // Command returns the command line "reparto name arguments flags", within double quotes. flags has the names and the
 // values of the flags, as separate words.
 func Command(name string, arguments []string, flags ...string) string {
-	words := slices.Concat(arguments, flags)
+	return `"` + Line(Arguments(name, arguments, flags...)) + `"`
+}
+
+// Arguments returns the words of that command line after "reparto".
+func Arguments(name string, arguments []string, flags ...string) []string {
 	if slices.ContainsFunc(arguments, func(a string) bool { return strings.HasPrefix(a, "-") }) {
-		words = slices.Concat(flags, []string{"--"}, arguments)
+		return slices.Concat(strings.Fields(name), flags, []string{"--"}, arguments)
 	}
+	return slices.Concat(strings.Fields(name), arguments, flags)
+}
+
+// Line returns the command line for a result of Arguments, with further flags.
+func Line(arguments []string, flags ...string) string {
+	end := slices.Index(arguments, "--")
+	if end < 0 {
+		end = len(arguments)
+	}
+	words := slices.Concat([]string{"reparto"}, arguments[:end], flags, arguments[end:])
 	for i := range words {
 		words[i] = Word(words[i])
 	}
-	return `"reparto ` + name + " " + strings.Join(words, " ") + `"`
+	return strings.Join(words, " ")
 }
 
 // Word returns the text as one shell argument, with quotes if it needs them. So that users can copy the result, it has

@@ -26,7 +26,7 @@ type Kind uint8
 // The kinds. The core counts those before Output.
 const (
 	Tasks        Kind = iota // without an outcome, with their payloads and metadata
-	Keys                     // the queues of functions, owners and keys, and the recent errors of functions
+	Keys                     // the queues of functions, owners and keys, the recent errors of functions, and the list of problems
 	Attempts                 // of unfinished tasks, with their messages and stacks
 	Dependencies             // that are open
 	Outcomes                 // kept for clients that repeat a task

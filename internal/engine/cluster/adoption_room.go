@@ -10,7 +10,7 @@ import (
 
 	"reparto/internal/core/task"
 	"reparto/internal/engine/dispatch"
-	"reparto/internal/engine/stall"
+	"reparto/internal/engine/problem"
 	"reparto/internal/wire/loop"
 )
 
@@ -60,7 +60,7 @@ func (a *adoptionRoom) choose(due []task.JournalInfo) (fit []task.JournalInfo, b
 	}
 	bytes = map[uint32]int{}
 	sizes := map[journalVersion]*journalSize{}
-	var stalls []stall.Stall
+	var stalls []problem.Fact
 	for _, j := range due {
 		size := &journalSize{known: j.Tasks >= 0, bytes: j.Tasks * generousTaskBytes}
 		if room.Limit > 0 && (!size.known || room.Missing(size.bytes) > 0) {
@@ -83,27 +83,23 @@ func (a *adoptionRoom) choose(due []task.JournalInfo) (fit []task.JournalInfo, b
 		}
 	}
 	a.sizes = sizes
-	a.local.Stalls().Set(stall.Memory, stalls...)
+	a.local.Problems().Set(problem.Memory, stalls...)
 	return fit, bytes
 }
 
-func (a *adoptionRoom) tooLarge(j task.JournalInfo, bytes, missing int) stall.Stall {
-	return stall.Stall{
-		Problem: fmt.Sprintf(
-			"the tasks of balancer %s wait for adoption: those that can't become cold need %s, and this balancer lacks %s for them",
-			cmp.Or(j.HolderName, j.Name), mebibytes(bytes), mebibytes(missing)),
-		Remedy:   "start that balancer again, or another one with as much --memory",
-		Patience: a.patience,
-	}
+func (a *adoptionRoom) tooLarge(j task.JournalInfo, bytes, missing int) problem.Fact {
+	details := problem.Details(
+		"balancer", cmp.Or(j.HolderName, j.Name), "needed_mib", mebibytes(bytes), "missing_mib", mebibytes(missing))
+	return problem.Fact{Subject: fmt.Sprint(j.ID), Delay: a.patience, Details: details}
 }
 
-func (a *adoptionRoom) unreadable(j task.JournalInfo, err error) stall.Stall {
-	problem := fmt.Sprintf("the tasks of balancer %s can't be read for adoption: %v", cmp.Or(j.HolderName, j.Name), err)
-	return stall.Stall{Problem: problem, Remedy: stall.RepairStore}
+func (a *adoptionRoom) unreadable(j task.JournalInfo, err error) problem.Fact {
+	details := problem.Details("balancer", cmp.Or(j.HolderName, j.Name), "error", err)
+	return problem.Fact{Subject: fmt.Sprint(j.ID), Details: details}
 }
 
-// mebibytes formats a size, rounded up.
-func mebibytes(bytes int) string { return fmt.Sprintf("%d MiB", (bytes+1<<20-1)>>20) }
+// mebibytes converts a size, rounded up.
+func mebibytes(bytes int) int { return (bytes + 1<<20 - 1) >> 20 }
 
 // adopted counts the pinned bytes of a journal until loaded is called.
 func (a *adoptionRoom) adopted(journal uint32, bytes int) {

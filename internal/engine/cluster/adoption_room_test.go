@@ -9,7 +9,7 @@ import (
 
 	"reparto/internal/core/task"
 	"reparto/internal/engine/dispatch"
-	"reparto/internal/engine/stall"
+	"reparto/internal/engine/problem"
 	"reparto/internal/store/memory"
 )
 
@@ -53,7 +53,7 @@ func TestAdoption_PinnedTasksDoNotFit_JournalWaitsForTheNextBalancer(t *testing.
 		a.kill()
 		time.Sleep(time.Minute)
 		x, err := b.ExplainTask(t.Context(), "a1")
-		if err != nil || len(x.Stalls) != 1 || x.Stalls[0].Kind != stall.Memory || !strings.Contains(x.Stalls[0].Problem, "lacks 1 MiB") {
+		if err != nil || len(x.Stalls) != 1 || x.Stalls[0].Kind != problem.Memory || !strings.Contains(x.Stalls[0].Problem, "lacks 1 MiB") {
 			t.Fatalf("got %+v, %v; want a stall for memory", x, err)
 		}
 		if b.tasks() != own {

@@ -471,7 +471,7 @@ func TestHome_ItsBalancerHangs_IsAStallUntilTheAdoption(t *testing.T) {
 		stalled := false
 		for range 30 {
 			time.Sleep(time.Second)
-			stalled = stalled || len(other.Stalls().Of("f")) == 1
+			stalled = stalled || len(other.Problems().StallsOf("f")) == 1
 		}
 		if stalls := other.Info().Stalls; !stalled || len(stalls) > 0 {
 			t.Errorf("a stall was reported: %v; after the adoption: %+v", stalled, stalls)

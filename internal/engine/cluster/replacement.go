@@ -58,7 +58,7 @@ func (c *Cluster) decideReplacement(_ context.Context, m *linkpb.ProposeReplacem
 		// it got from the stopping balancer, so this balancer would run them again.
 		obstacle = "it has workers"
 	case missing > 0:
-		obstacle = fmt.Sprintf("it lacks %s of memory for the tasks", mebibytes(missing))
+		obstacle = fmt.Sprintf("it lacks %d MiB of memory for the tasks", mebibytes(missing))
 	default:
 		c.replacedAt.Store(new(time.Now()))
 		// Each heartbeat also looks for tasks to take over. Send heartbeats more often for a while, so that the queued

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"reparto/internal/core/task"
-	"reparto/internal/engine/stall"
+	"reparto/internal/engine/problem"
 	"reparto/internal/wire/remedy"
 )
 
@@ -180,7 +180,7 @@ func (d *Dispatcher) completeBlob(f *fetch, err error) {
 		return
 	}
 	delete(ses.fetching, f.a.Token)
-	d.stalls.Mend(stall.Payloads, f.a.TaskID)
+	d.problems.Mend(problem.Payloads, f.a.TaskID)
 	f.a.Fetched = true
 	ses.unsent.Add(int64(f.a.contentBytes()))
 	d.putDurable(ses, f.a)

@@ -9,7 +9,7 @@ import (
 
 	"reparto/internal/core/balance"
 	"reparto/internal/core/task"
-	"reparto/internal/engine/stall"
+	"reparto/internal/engine/problem"
 	"reparto/internal/wire/portion"
 )
 
@@ -296,7 +296,7 @@ func (d *Dispatcher) sendFetched(ses *session, a Assignment) {
 		d.fetchBlob(ses, a)
 		return
 	}
-	d.stalls.Mend(stall.Payloads, a.TaskID)
+	d.problems.Mend(problem.Payloads, a.TaskID)
 	ses.unsent.Add(int64(a.contentBytes()))
 	d.putDurable(ses, a)
 }
@@ -313,14 +313,9 @@ func (d *Dispatcher) failFetch(f *fetch, err error) {
 
 // retryFetch reports a failed read as a stall, and makes its task wait. The caller holds d.mu.
 func (d *Dispatcher) retryFetch(f *fetch, err error, pause time.Duration) {
-	s := stall.Stall{
-		Kind: stall.Payloads, Function: f.a.Function, Patience: readRetryPause, Remedy: stall.RepairStore,
-		Problem: "payloads or inputs of function " + f.a.Function + " can't be read: " + err.Error(),
-	}
-	if f.fromBlob {
-		s.Remedy = "check the blob store and --blobs; the balancer tries again by itself"
-	}
-	d.stalls.Fail(s, f.a.TaskID, pause+2*d.opt.ReadLimit)
+	details := problem.Details("error", err, "in_blob_store", f.fromBlob)
+	fact := problem.Fact{Kind: problem.Payloads, Function: f.a.Function, Details: details}
+	d.problems.Fail(fact, f.a.TaskID, pause+2*d.opt.ReadLimit)
 	d.undoFetch(d.now(), f, err, pause)
 	d.settle()
 }

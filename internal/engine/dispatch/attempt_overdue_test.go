@@ -2,7 +2,6 @@ package dispatch
 
 import (
 	"log/slog"
-	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -95,13 +94,14 @@ func TestOverdue_HandlerSucceeds_ItsResultCounts(t *testing.T) {
 	}
 }
 
-func TestOverdue_HandlerHangs_IsStuckAndLoggedOnce(t *testing.T) {
+func TestOverdue_HandlerHangs_IsStuckAndNamesItsTask(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newOverdueScene(t, 2)
 		time.Sleep(30 * time.Minute)
 		s.wantWaiting(t)
-		if x := s.explain(t); len(x.StuckAt) != 1 || strings.Count(s.log.String(), OverdueCure) != 1 {
-			t.Errorf("it is stuck at %v, and the log has:\n%s", x.StuckAt, s.log)
+		hung, _ := s.d.Facts().Workers()
+		if x := s.explain(t); len(x.StuckAt) != 1 || len(hung) != 1 || hung[0].WaitingTaskID != "job" {
+			t.Errorf("it is stuck at %v, and the hung handlers are %+v", x.StuckAt, hung)
 		}
 		if _, err := s.d.CancelTask(t.Context(), "job"); err != nil || s.explain(t).Record.State != task.Cancelled {
 			t.Errorf("a cancel has not ended the task: %v", err)

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"reparto/internal/core/task"
-	"reparto/internal/engine/stall"
+	"reparto/internal/engine/problem"
 )
 
 // NodeInfo describes one of the balancers that share a store.
@@ -61,7 +61,7 @@ type ClusterLoad struct {
 	// Missing has the names of the balancers that did not answer. Their numbers are
 	// missing.
 	Missing []string
-	Stalls  []stall.Stall
+	Stalls  []problem.Stall
 	// MissingForAdoption has the balancers whose tasks no other has the memory to adopt, with the bytes that
 	// are missing.
 	MissingForAdoption map[string]int

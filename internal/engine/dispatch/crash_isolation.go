@@ -1,6 +1,6 @@
 package dispatch
 
-import "reparto/internal/engine/stall"
+import "reparto/internal/engine/problem"
 
 // isolationStalls returns a warning for operators about each of the given functions. Their tasks are suspected of
 // crashing the process that runs them, so the balancer starts these tasks one at a time to find the culprit.
@@ -9,14 +9,9 @@ import "reparto/internal/engine/stall"
 // restart, one task starts, and five wait although slots are free. The next periodic check of the workers raises the
 // warning for "resize". A task with only three crashes waits at most 20 s for its turn. So after 20 s the five tasks
 // start too, and the following check clears the warning.
-func isolationStalls(functions []string) (stalls []stall.Stall) {
+func isolationStalls(functions []string) (stalls []problem.Fact) {
 	for _, function := range functions {
-		stalls = append(stalls, stall.Stall{
-			Function: function,
-			Problem: "tasks of function " + function + " wait in isolation: their processes were lost several " +
-				"times, so they start one at a time, to show whether one of them is the cause",
-			Remedy: "wait; if no task is the cause, stop your processes by SIGTERM, and let their workers drain",
-		})
+		stalls = append(stalls, problem.Fact{Function: function})
 	}
 	return stalls
 }

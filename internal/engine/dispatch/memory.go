@@ -13,10 +13,11 @@ func (d *Dispatcher) Account() *account.Account { return &d.account }
 func (d *Dispatcher) reconcile() {
 	a := &d.account
 	bytes, reserved := a.Outside()
-	d.state.SetOutside(balance.Outside{Bytes: bytes, Reserved: reserved, Awaited: d.waits.Awaited()})
+	problems := d.problems.Bytes()
+	d.state.SetOutside(balance.Outside{Bytes: bytes + problems, Reserved: reserved, Awaited: d.waits.Awaited()})
 	m := d.state.Memory()
 	a.Set(account.Tasks, m.Tasks)
-	a.Set(account.Keys, m.Keys)
+	a.Set(account.Keys, m.Keys+problems)
 	a.Set(account.Attempts, m.Attempts)
 	a.Set(account.Dependencies, m.Dependencies)
 	a.Set(account.Outcomes, m.Outcomes)

@@ -26,7 +26,7 @@ type Alerts struct {
 
 func newAlerts(d *Dispatcher) *Alerts {
 	a := &Alerts{d: d, unread: map[ends.Batch]struct{}{}}
-	o := ends.Options{Store: d.opt.Store, Holder: a, Writer: d.id, ReadLimit: d.opt.ReadLimit, Stalls: &d.stalls}
+	o := ends.Options{Store: d.opt.Store, Holder: a, Writer: d.id, ReadLimit: d.opt.ReadLimit, Problems: &d.problems}
 	if d.shared() {
 		o.AlertPeer = d.opt.Peers.AlertTasks
 	}

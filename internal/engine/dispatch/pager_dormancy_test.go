@@ -11,7 +11,7 @@ import (
 	"reparto/internal/core/balance"
 	"reparto/internal/core/balance/ledger"
 	"reparto/internal/core/task"
-	"reparto/internal/engine/stall"
+	"reparto/internal/engine/problem"
 )
 
 // tight has room for one task in memory, so all relatives become dormant.
@@ -152,7 +152,7 @@ func TestDormancy_BalancerStopsBeforeTheAlert_TheNextFindsTheMark(t *testing.T) 
 		f.cancel(f.ask)
 		f.wantWarm(0)
 		wantMarks(t, f.store, task.EndMark, 1)
-		if stalls := f.d.Info().Stalls; len(stalls) != 1 || stalls[0].Kind != stall.Relatives {
+		if stalls := f.d.Info().Stalls; len(stalls) != 1 || stalls[0].Kind != problem.Relatives {
 			t.Errorf("the stalls are %+v", stalls)
 		}
 		f.d.Close()
@@ -202,7 +202,7 @@ func TestAttempts_NamesFillTheMemory_FurtherOnesWait(t *testing.T) {
 			t.Fatal(err)
 		}
 		w.wantState("next", task.Queued, "")
-		if stalls := w.d.Info().Stalls; len(stalls) != 1 || stalls[0].Kind != stall.Memory || stalls[0].Function != "f" {
+		if stalls := w.d.Info().Stalls; len(stalls) != 1 || stalls[0].Kind != problem.Memory || stalls[0].Function != "f" {
 			t.Errorf("the stalls are %+v", stalls)
 		}
 		runNode(t, w.d, "other")

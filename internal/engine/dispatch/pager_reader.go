@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"reparto/internal/core/task"
-	"reparto/internal/engine/stall"
+	"reparto/internal/engine/problem"
 	"reparto/internal/wire/loop"
 	"reparto/internal/wire/portion"
 )
@@ -33,13 +33,13 @@ type coldHolder interface {
 // coldReader reads cold tasks for its holder, and for the calls that name one. It has one read under
 // way; all that is asked for meanwhile shares the next.
 type coldReader struct {
-	store  ColdStore
-	holder coldHolder
-	size   *portion.Size // of one read, in tasks
-	log    *slog.Logger
-	stalls *stall.Board
-	stop   <-chan struct{} // ends run and all calls of recall
-	wanted chan struct{}   // wakes run
+	store    ColdStore
+	holder   coldHolder
+	size     *portion.Size // of one read, in tasks
+	log      *slog.Logger
+	problems *problem.Board
+	stop     <-chan struct{} // ends run and all calls of recall
+	wanted   chan struct{}   // wakes run
 
 	mu      sync.Mutex // guards recalls
 	recalls []*recall
@@ -53,11 +53,11 @@ type recall struct {
 	err    error
 }
 
-func newColdReader(o *Options, h coldHolder, stalls *stall.Board, stop <-chan struct{}) *coldReader {
+func newColdReader(o *Options, h coldHolder, problems *problem.Board, stop <-chan struct{}) *coldReader {
 	return &coldReader{
 		store: o.Cold, holder: h, log: o.Log.With("store", o.StoreName),
-		size:   portion.NewSize(portion.LeastRows, maxLookup, o.ReadLimit),
-		stalls: stalls, stop: stop, wanted: make(chan struct{}, 1),
+		size:     portion.NewSize(portion.LeastRows, maxLookup, o.ReadLimit),
+		problems: problems, stop: stop, wanted: make(chan struct{}, 1),
 	}
 }
 
@@ -114,7 +114,7 @@ func (c *coldReader) read(ctx context.Context) error {
 	recalls, ids := c.takeRecalls(min(size, maxRecalls))
 	q, refusal := c.holder.query(ids, size)
 	if q == nil {
-		c.stalls.Set(stall.Backlog)
+		c.problems.Set(problem.Backlog)
 		answerRecalls(recalls, nil, refusal)
 		return nil
 	}
@@ -129,13 +129,11 @@ func (c *coldReader) read(ctx context.Context) error {
 	}
 	if err != nil {
 		c.holder.notLoaded()
-		c.stalls.Set(stall.Backlog, stall.Stall{
-			Problem: "waiting tasks can't be read from the store: " + err.Error(), Remedy: "repair the store; the balancer tries again by itself",
-		})
+		c.problems.Set(problem.Backlog, problem.Fact{Details: problem.Details("error", err)})
 		answerRecalls(recalls, nil, &StoreError{err})
 		return err
 	}
-	c.stalls.Set(stall.Backlog)
+	c.problems.Set(problem.Backlog)
 	absent, room := c.holder.loaded(pages)
 	endLookup()
 	if answerRecalls(recalls, absent, nil); room != nil {

@@ -9,16 +9,16 @@ import (
 	"time"
 
 	"reparto/internal/core/task"
-	"reparto/internal/engine/stall"
+	"reparto/internal/engine/problem"
 )
 
 // coldScript is the store and the holder of a coldReader. The test answers each read.
 type coldScript struct {
 	ColdStore
-	reads   chan []string // the IDs of each read that has begun
-	answers chan error
-	room    *group
-	stalls  stall.Board
+	reads    chan []string // the IDs of each read that has begun
+	answers  chan error
+	room     *group
+	problems problem.Board
 }
 
 func (s *coldScript) ReadCold(ctx context.Context, q *task.ColdQuery) (*task.ColdPages, error) {
@@ -46,7 +46,7 @@ func (s *coldScript) loaded(*task.ColdPages) (map[string]bool, *group) {
 
 func startColdReader(t *testing.T, room *group) (*coldReader, *coldScript) {
 	s := &coldScript{reads: make(chan []string, 100), answers: make(chan error, 1), room: room}
-	c := newColdReader(&Options{Cold: s, ReadLimit: time.Second, Log: slog.New(slog.DiscardHandler)}, s, &s.stalls, t.Context().Done())
+	c := newColdReader(&Options{Cold: s, ReadLimit: time.Second, Log: slog.New(slog.DiscardHandler)}, s, &s.problems, t.Context().Done())
 	go c.run(t.Context())
 	return c, s
 }
@@ -78,8 +78,8 @@ func TestColdReader_RecallsDuringARead_ShareBoundedReads(t *testing.T) {
 func TestColdReader_StoreHangs_ReportsAStallUntilARetrySucceeds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, s := startColdReader(t, nil)
-		if _, err := c.recall(t.Context(), "a"); !errors.As(err, new(*StoreError)) || len(s.stalls.List()) != 1 {
-			t.Fatalf("the error is %v, and the stalls are %v", err, s.stalls.List())
+		if _, err := c.recall(t.Context(), "a"); !errors.As(err, new(*StoreError)) || len(s.problems.List()) != 1 {
+			t.Fatalf("the error is %v, and the stalls are %v", err, s.problems.List())
 		}
 		<-s.reads
 		failed := time.Now()
@@ -87,8 +87,8 @@ func TestColdReader_StoreHangs_ReportsAStallUntilARetrySucceeds(t *testing.T) {
 			t.Errorf("the retry came after %v", time.Since(failed))
 		}
 		s.answers <- nil
-		if synctest.Wait(); len(s.stalls.List()) != 0 {
-			t.Errorf("the stalls are still %v", s.stalls.List())
+		if synctest.Wait(); len(s.problems.List()) != 0 {
+			t.Errorf("the stalls are still %v", s.problems.List())
 		}
 	})
 }

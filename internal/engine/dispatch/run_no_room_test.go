@@ -7,7 +7,7 @@ import (
 	"reparto/gen/reason"
 	"reparto/internal/core/balance"
 	"reparto/internal/core/task"
-	"reparto/internal/engine/stall"
+	"reparto/internal/engine/problem"
 )
 
 // queueFull is how an SDK ends an attempt after that refusal.
@@ -26,7 +26,7 @@ func TestChildren_RefusedForLackOfRoom_ParentBacksOffAndKeepsItsAttempts(t *test
 			if r.FailedAttempts > 0 || time.Until(r.Due) <= pause {
 				t.Fatalf("%d attempts have failed, and the pause is %v after %v", r.FailedAttempts, time.Until(r.Due), pause)
 			}
-			if stalls := w.d.Info().Stalls; len(stalls) != 1 || stalls[0].Kind != stall.Runs || stalls[0].Function != "f" {
+			if stalls := w.d.Info().Stalls; len(stalls) != 1 || stalls[0].Kind != problem.Runs || stalls[0].Function != "f" {
 				t.Fatalf("the stalls are %+v", stalls)
 			}
 			pause = time.Until(r.Due)

@@ -6,7 +6,7 @@ import (
 
 	"reparto/internal/core/balance"
 	"reparto/internal/core/task"
-	"reparto/internal/engine/stall"
+	"reparto/internal/engine/problem"
 )
 
 // Errors of calls about durable tasks.
@@ -66,7 +66,7 @@ type Explanation struct {
 	// Unread says that the task can't be brought into memory. Then only Record and Stalls are set.
 	Unread bool `json:",omitempty"`
 	// Stalls are those that may delay the task.
-	Stalls []stall.Stall `json:",omitempty"`
+	Stalls []problem.Stall `json:",omitempty"`
 	// Workers is how many workers offer the function, accept the payload's size and are
 	// not draining; Slots and FreeSlots are their totals. TooSmall is how many offer the
 	// function but accept only smaller payloads.

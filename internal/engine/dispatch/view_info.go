@@ -6,7 +6,7 @@ import (
 	"reparto/internal/core/balance"
 	"reparto/internal/core/balance/measure"
 	"reparto/internal/core/crashloop"
-	"reparto/internal/engine/stall"
+	"reparto/internal/engine/problem"
 )
 
 // FunctionInfo describes a function at one moment.
@@ -47,7 +47,7 @@ type Info struct {
 	// Room says how much the balancer can adopt.
 	Room AdoptionRoom
 	// Stalls say why tasks wait for the balancer itself.
-	Stalls []stall.Stall
+	Stalls []problem.Stall
 }
 
 // Info returns the balancer's totals.
@@ -56,7 +56,7 @@ func (d *Dispatcher) Info() Info {
 	defer d.mu.Unlock()
 	info := Info{
 		Counts: d.state.Counts(), Cold: d.state.Cold(), Room: d.state.AdoptionRoom(),
-		Stalls: append(d.stalls.List(), d.runs.memoryStalls()...),
+		Stalls: append(d.problems.Stalls(), problem.Stalls(d.runs.memoryStalls())...),
 		ID:     d.id, Uptime: d.now().Sub(d.clock.started.Round(0)), Draining: d.phase.draining,
 		Store: d.opt.StoreName, Durable: d.opt.Store != nil,
 		WorkerDraining: d.state.Process.Draining(), Handlers: d.state.Process.Handlers(),
@@ -66,8 +66,8 @@ func (d *Dispatcher) Info() Info {
 	return info
 }
 
-// Stalls returns the board on which all parts of the balancer report that they can't make progress.
-func (d *Dispatcher) Stalls() *stall.Board { return &d.stalls }
+// Problems returns the board on which all parts of the balancer report what is wrong.
+func (d *Dispatcher) Problems() *problem.Board { return &d.problems }
 
 // Check returns an error if the state breaks an invariant; see balance.State.Check.
 func (d *Dispatcher) Check() error {

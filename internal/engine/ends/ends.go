@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"reparto/internal/core/task"
-	"reparto/internal/engine/stall"
+	"reparto/internal/engine/problem"
 	"reparto/internal/wire/loop"
 	"reparto/internal/wire/portion"
 )
@@ -46,7 +46,7 @@ type Options struct {
 	Writer string
 	// ReadLimit bounds each call of the Store.
 	ReadLimit time.Duration
-	Stalls    *stall.Board
+	Problems  *problem.Board
 }
 
 const (
@@ -57,8 +57,6 @@ const (
 	firstPause, longestPause = 50 * time.Millisecond, time.Second
 	// strayPause is how often a balancer looks for the marks of others, which may have stopped without leaving a task.
 	strayPause = 5 * time.Second
-	// patience is how long marks may remain before that is a stall.
-	patience = 5 * time.Second
 )
 
 // Relay has three loops, so that a balancer that is away delays no alert here. The first follows the new marks of this
@@ -171,12 +169,8 @@ func (r *Relay) sweepOnce(ctx context.Context, d *delivery) (remain bool) {
 
 func (r *Relay) report(err error) {
 	if err == nil {
-		r.opt.Stalls.Set(stall.Relatives)
+		r.opt.Problems.Set(problem.Relatives)
 		return
 	}
-	r.opt.Stalls.Set(stall.Relatives, stall.Stall{
-		Problem:  "parents, children or clean-ups can't learn that their relatives have ended: " + err.Error(),
-		Remedy:   "repair the store, or start the balancer that is missing; this one tries again by itself",
-		Patience: patience,
-	})
+	r.opt.Problems.Set(problem.Relatives, problem.Fact{Details: problem.Details("error", err)})
 }

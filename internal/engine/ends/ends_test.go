@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"reparto/internal/core/task"
-	"reparto/internal/engine/stall"
+	"reparto/internal/engine/problem"
 	"reparto/internal/store/memory"
 )
 
@@ -36,7 +36,7 @@ type scene struct {
 func play(t *testing.T, shared bool, script func(*scene)) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &scene{Store: memory.New(), t: t, atPeer: map[string]bool{}}
-		o := Options{Store: s, Holder: s, Writer: "here", ReadLimit: time.Second, Stalls: &stall.Board{}}
+		o := Options{Store: s, Holder: s, Writer: "here", ReadLimit: time.Second, Problems: &problem.Board{}}
 		if shared {
 			o.AlertPeer = s.alertPeer
 		}

@@ -1,14 +1,13 @@
 package home
 
 import (
-	"fmt"
 	"maps"
 	"slices"
 	"sync"
 	"time"
 
 	"reparto/internal/engine/dispatch"
-	"reparto/internal/engine/stall"
+	"reparto/internal/engine/problem"
 )
 
 // silenceKept is for how long a home counts as silent after a request that it has not answered.
@@ -48,32 +47,31 @@ func (s *silentHomes) has(journal uint32, holder string) bool {
 
 // reportStalls reports the homes that accept no tasks.
 func (r *Router) reportStalls() {
-	var all []stall.Stall
+	var all []problem.Fact
 	homes := r.Homes()
 	for _, function := range slices.Sorted(maps.Keys(homes)) {
-		if problem, remedy := r.problem(homes[function]); problem != "" {
-			all = append(all, stall.Stall{
-				Function: function, Problem: "the home of function " + function + " " + problem, Remedy: remedy, Patience: r.opt.BeatInterval,
-			})
+		if state, holder := r.stall(homes[function]); state != "" {
+			details := problem.Details("state", state, "balancer", holder)
+			all = append(all, problem.Fact{Function: function, Delay: r.opt.BeatInterval, Details: details})
 		}
 	}
-	r.Stalls().Set(stall.Home, all...)
+	r.Problems().Set(problem.Home, all...)
 }
 
-// problem returns why a home accepts no tasks, or "".
-func (r *Router) problem(h dispatch.Home) (problem, remedy string) {
+// stall returns why a home accepts no tasks, as the row of problem.Home names that, or "".
+func (r *Router) stall(h dispatch.Home) (state, holder string) {
 	j := r.box.Journal(h.Journal)
 	switch {
 	case h.Here:
 		return "", ""
 	case j.Holder == "":
-		return "is held by no balancer", "see the log; a balancer takes it unless it is stopping or can't write to the store"
+		return "unheld", ""
 	case j.Mine:
-		return "is still being loaded", "wait for the adoption"
+		return "loading", ""
 	case slices.Contains(r.beat.Load().Unrenewed, j.ID):
-		return fmt.Sprintf("is at balancer %s, which does not renew it", j.HolderName), "restart that balancer, or wait until another one adopts its tasks after --lease"
+		return "unrenewed", j.HolderName
 	case r.silent.has(j.ID, j.Holder):
-		return fmt.Sprintf("is at balancer %s, which has not answered", j.HolderName), "see the log of that balancer"
+		return "silent", j.HolderName
 	}
 	return "", ""
 }

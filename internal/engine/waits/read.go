@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"reparto/internal/core/task"
-	"reparto/internal/engine/stall"
+	"reparto/internal/engine/problem"
 	"reparto/internal/engine/watch"
 	"reparto/internal/wire/loop"
 )
@@ -106,7 +106,7 @@ func (r *reading) sweep(ctx context.Context) (busy time.Duration) {
 		r.readDue(ctx)
 	}
 	if !r.failed {
-		r.stalls.Set(stall.Dependencies)
+		r.problems.Set(problem.Dependencies)
 	}
 	return busy
 }
@@ -171,9 +171,7 @@ func inParts[T any](ctx context.Context, r *reading, items []T, read func(contex
 }
 
 func (r *reading) fail(ctx context.Context, err error) {
-	r.stalls.Set(stall.Dependencies, stall.Stall{
-		Problem: "the dependencies of waiting tasks can't be read: " + err.Error(), Remedy: stall.RepairStore, Patience: sharedPause,
-	})
+	r.problems.Set(problem.Dependencies, problem.Fact{Details: problem.Details("error", err)})
 	if r.failed = true; ctx.Err() == nil && time.Since(r.logged) >= lonePause {
 		r.logged = time.Now()
 		r.log.Warn("the dependencies of waiting tasks can't be read; the balancer tries again", "error", err)

@@ -7,7 +7,7 @@
 //
 // The dispatcher owns the Tracker, and implements Holder in dispatch/wait_dependencies.go:
 //
-//	t := waits.New(holder, watcher, stalls, log)
+//	t := waits.New(holder, watcher, problems, log)
 //	go t.Run(ctx)
 //	t.Add(waits.Task{…})             // once the task is on disk
 //	resolved := t.Written(changes)   // after each write of this balancer
@@ -23,7 +23,7 @@ import (
 	"time"
 
 	"reparto/internal/core/task"
-	"reparto/internal/engine/stall"
+	"reparto/internal/engine/problem"
 	"reparto/internal/engine/watch"
 	"reparto/internal/wire/loop"
 )
@@ -104,13 +104,13 @@ type Resolution struct {
 // Tracker holds the subscriptions of one balancer. Its methods may be called concurrently, and
 // only Run blocks.
 type Tracker struct {
-	holder  Holder
-	stalls  *stall.Board
-	watcher *watch.Watcher // nil unless the store is shared
-	log     *slog.Logger
-	ready   chan struct{} // wakes Run
-	turn    chan struct{} // wakes it for copyInTurn
-	awaited atomic.Int64  // len(dependencies)
+	holder   Holder
+	problems *problem.Board
+	watcher  *watch.Watcher // nil unless the store is shared
+	log      *slog.Logger
+	ready    chan struct{} // wakes Run
+	turn     chan struct{} // wakes it for copyInTurn
+	awaited  atomic.Int64  // len(dependencies)
 
 	mu           sync.Mutex // guards what follows
 	waiters      map[waiterKey]*waiter
@@ -155,9 +155,9 @@ type subscriber struct {
 func (s subscriber) live() bool { return s.waiter.open[s.index] != nil }
 
 // New returns a Tracker without tasks. w is nil unless the store is shared. Call Run.
-func New(h Holder, w *watch.Watcher, stalls *stall.Board, log *slog.Logger) *Tracker {
+func New(h Holder, w *watch.Watcher, problems *problem.Board, log *slog.Logger) *Tracker {
 	return &Tracker{
-		holder: h, watcher: w, stalls: stalls, log: log, ready: make(chan struct{}, 1), turn: make(chan struct{}, 1),
+		holder: h, watcher: w, problems: problems, log: log, ready: make(chan struct{}, 1), turn: make(chan struct{}, 1),
 		waiters: map[waiterKey]*waiter{}, dependencies: map[string]*dependency{},
 	}
 }

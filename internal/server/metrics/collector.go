@@ -5,7 +5,6 @@ import (
 
 	"reparto/internal/api"
 	"reparto/internal/api/textpeers"
-	"reparto/internal/engine/stall"
 )
 
 // others is the value of the label function that sums up all functions without series of
@@ -54,7 +53,6 @@ var (
 	coldTasks = describe("cold_tasks", "Unfinished tasks that are only in the store.")
 	draining  = describe("draining", "1 while the balancer is stopping, else 0.")
 	storeUp   = describe("store_up", "1 while the store can be written to, else 0.")
-	stalls    = describe("stalls", "Reasons why the balancer can't make progress.", "kind")
 	textPeers = describe("text_peers", "Addresses that are connected and speak the text protocol.", "kind")
 	textTasks = describe("text_tasks_total", "Tasks that text clients submitted and that text workers answered.", "kind")
 )
@@ -63,6 +61,7 @@ var (
 type collector struct {
 	dispatcher Dispatcher
 	border     Border
+	problems   Problems
 }
 
 // Describe sends nothing, because the series depend on the functions in use.
@@ -110,7 +109,8 @@ func (c *collector) Collect(to chan<- prometheus.Metric) {
 		histogram(to, ran, f.Run, name)
 		collectCalls(to, name, &f)
 	}
-	problems, _ := c.dispatcher.PoolProblems() // a count that stops at its limit still raises the alert
+	problems, _ := c.problems.List() // a count that stops at its limit still raises the alert
+	collectProblems(to, problems)
 	collectPoolProblems(to, m.Functions, problems)
 	gauge(workers, float64(info.Sessions))
 	gauge(slots, float64(m.Slots))
@@ -126,15 +126,6 @@ func (c *collector) Collect(to chan<- prometheus.Metric) {
 	gauge(coldTasks, float64(info.Cold))
 	gauge(draining, one(info.Draining))
 	gauge(storeUp, one(info.StoreError == nil))
-	stalled := map[stall.Kind]float64{}
-	for _, s := range info.Stalls {
-		stalled[s.Kind]++
-	}
-	for _, kind := range stall.Kinds {
-		if !kind.InOutbox() {
-			gauge(stalls, stalled[kind], string(kind))
-		}
-	}
 
 	calls, tasks := c.border.RefusalCounts()
 	for why, n := range calls {

@@ -66,7 +66,7 @@ func TestHandler_BadSeries_OthersAreServed(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			m := New(Build{Version: "\xff"})
-			m.Watch(c.inside, c.border)
+			m.Watch(c.inside, c.border, all{})
 			var log bytes.Buffer
 			h := m.Handler(slog.New(slog.NewTextHandler(&log, nil)))
 			page := scrape(t, h)

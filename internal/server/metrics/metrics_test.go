@@ -22,6 +22,7 @@ import (
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/engine/output"
 	"reparto/internal/engine/payloads"
+	"reparto/internal/engine/problem"
 	"reparto/internal/engine/scheduler"
 	"reparto/internal/store/memory"
 )
@@ -41,7 +42,7 @@ func (all) Measures() dispatch.Measures {
 	}
 }
 
-func (all) PoolProblems() ([]dispatch.PoolProblem, bool) { return nil, false }
+func (all) List() ([]problem.Fact, []problem.Kind) { return nil, nil }
 
 func (all) RefusalCounts() (calls, tasks map[api.Refused]uint64) {
 	some := map[api.Refused]uint64{{Reason: "QUEUE_FULL"}: 1}
@@ -53,7 +54,7 @@ func (all) TextPeers() textpeers.Counts { return textpeers.Counts{} }
 // TestMetrics_Documentation_ListsAll: the table lists exactly the exported metrics.
 func TestMetrics_Documentation_ListsAll(t *testing.T) {
 	m := New(Build{})
-	m.Watch(all{}, all{})
+	m.Watch(all{}, all{}, all{})
 	m.WatchText(func() textport.Counters { return textport.Counters{} })
 	m.WatchLink(func() Link { return Link{} })
 	m.WatchSchedules(func() map[string]scheduler.Stats { return map[string]scheduler.Stats{"s": {Next: time.Now()}} }, 0)

@@ -6,17 +6,15 @@ import (
 	"testing"
 
 	"reparto/internal/engine/dispatch"
+	"reparto/internal/engine/problem"
 )
 
-func TestPools_EachKindAndOutcome_IsDocumented(t *testing.T) {
+func TestPools_EachOutcome_IsDocumented(t *testing.T) {
 	page, err := os.ReadFile("../../../docs/reference/balancing.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	var labels []string
-	for _, kind := range dispatch.ProblemKinds() {
-		labels = append(labels, string(kind))
-	}
 	for outcome := range len(dispatch.CallRates{}) {
 		labels = append(labels, dispatch.CallOutcome(outcome).String())
 	}
@@ -32,7 +30,11 @@ func TestAlerts_EachKindOfPoolProblem_HasOne(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, kind := range dispatch.ProblemKinds() {
+	for _, row := range problem.Table {
+		kind := row.Kind
+		if row.Area != problem.PoolsArea {
+			continue
+		}
 		series := `reparto_pool_problems{kind="` + string(kind) + `"}`
 		if kind == "worker_failing" {
 			series = "(reparto_worker_failing)" // it names the worker

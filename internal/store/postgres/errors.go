@@ -55,7 +55,7 @@ func (v server) explain(ctx context.Context, attempt string, err error) error {
 		return fmt.Errorf("%s: %w", attempt, context.Cause(ctx))
 	}
 	if isQueueFull(err) {
-		return fmt.Errorf("%s: %w: %s", attempt, err, NotificationRemedy)
+		return fmt.Errorf("%s: %w: %s", attempt, err, remedy.EndStuckListener)
 	}
 	var pg *pgconn.PgError
 	if errors.As(err, &pg) {

@@ -3,7 +3,7 @@ package postgres
 import (
 	"context"
 	"errors"
-	"fmt"
+	"math"
 	"strings"
 
 	"github.com/jackc/pgx/v5/pgconn"
@@ -20,10 +20,6 @@ type NotificationQueue struct {
 	Suspects []string
 }
 
-// NotificationRemedy tells an operator what to do when PostgreSQL's NOTIFY queue is filling up.
-const NotificationRemedy = "find the session that has run LISTEN and stays in a transaction or reads nothing, " +
-	"in any database of the server, and end it with SELECT pg_terminate_backend(PID)"
-
 // backedUpUsage is how full the NOTIFY queue must be to count as backed up: 1%, or 80 MB at the default size. As long
 // as no listener is stuck, the queue is nearly empty.
 const backedUpUsage = 0.01
@@ -31,15 +27,9 @@ const backedUpUsage = 0.01
 // BackedUp reports whether a listener is far behind.
 func (q NotificationQueue) BackedUp() bool { return q.Usage >= backedUpUsage }
 
-// Problem returns a warning for the operator: how full the NOTIFY queue is, and which sessions may be the stuck
-// listener. Call it only if BackedUp returns true.
-func (q NotificationQueue) Problem() string {
-	problem := fmt.Sprintf("PostgreSQL's queue of notifications is %.0f%% full, because a listener is stuck; "+
-		"at 100%%, balancers can't pass on tasks or change settings", 100*q.Usage)
-	if len(q.Suspects) > 0 {
-		problem += "; the listener may be " + strings.Join(q.Suspects, " or ")
-	}
-	return problem
+// Details returns pairs of a name and a value that describe the queue to operators.
+func (q NotificationQueue) Details() []any {
+	return []any{"percent", int(math.Round(100 * q.Usage)), "suspects", strings.Join(q.Suspects, " or ")}
 }
 
 // isQueueFull reports whether a NOTIFY has failed because the server's queue is full. That temporary error has the same

@@ -8,7 +8,7 @@ import (
 	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/core/task"
-	"reparto/internal/engine/stall"
+	"reparto/internal/engine/problem"
 )
 
 // This file decides when a full quota or full memory is a valid reason for a task to wait. Such waits are exceptions to
@@ -103,11 +103,11 @@ func (h *history) whenStored(accept func(*storedTask, *version) bool) (all spans
 
 // noteShortages records the periods in which, by a balancer's own report, work has waited for free memory. The
 // simulation polls these reports each second.
-func (h *history) noteShortages(stalls []stall.Stall) {
+func (h *history) noteShortages(stalls []problem.Stall) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for _, s := range stalls {
-		if s.Kind == stall.Memory {
+		if s.Kind == problem.Memory {
 			now := h.now()
 			h.shortages[s.Function] = append(h.shortages[s.Function], span{now - s.For, now + time.Second}).merged()
 		}

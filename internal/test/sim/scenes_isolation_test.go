@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"reparto/client"
-	"reparto/internal/engine/stall"
+	"reparto/internal/engine/problem"
 	"reparto/internal/test/testkit"
 )
 
@@ -71,7 +71,7 @@ func (a *application) wantAllAfter(wait time.Duration, begun func() int) {
 func (a *application) reportsIsolation() bool {
 	info, err := a.replicas[0].server.Inspect()
 	a.check(err)
-	return slices.ContainsFunc(info.Stalls, func(s stall.Stall) bool { return s.Kind == stall.Isolation })
+	return slices.ContainsFunc(info.Stalls, func(s problem.Stall) bool { return s.Kind == problem.Isolation })
 }
 
 func TestReplica_KilledWhileItDrains_BlamesNoTask(t *testing.T) {

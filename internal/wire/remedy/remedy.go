@@ -18,6 +18,13 @@ import (
 // the balancer never gets this advice, since embedded balancers always share their workers.
 const ReachWorkers = "start all balancers with --link store, or connect the workers to every balancer"
 
+// LinkAll is the advice for balancers that share a store, and are not all on its link. Those are never embedded.
+const LinkAll = "start every reparto-balancer of this database with --link store"
+
+// EndStuckListener tells an operator what to do when PostgreSQL's NOTIFY queue is filling up.
+const EndStuckListener = "find the session that has run LISTEN and stays in a transaction or reads nothing, " +
+	"in any database of the server, and end it with SELECT pg_terminate_backend(PID)"
+
 // RaiseMaxPayload is the advice for a payload or a result above the balancer's limit.
 const RaiseMaxPayload = "raise the balancer's --max-payload"
 

@@ -15,7 +15,7 @@ const (
 	// maxErrorText is how many bytes are kept of each text of an Error.
 	maxErrorText = 256
 	// groupBytes is the memory of a group beside its texts, with its share of the tables.
-	groupBytes = 480
+	groupBytes = 496
 )
 
 // Error describes one error. Those with the same Outcome, Reason and Type form a group.
@@ -23,6 +23,7 @@ type Error struct {
 	Outcome           CallOutcome
 	Reason, Type      string
 	Message, WorkerID string
+	TaskID            string // may be empty
 }
 
 // ErrorGroup counts similar errors.
@@ -54,7 +55,7 @@ type keptGroup struct {
 func (g *keptGroup) size() int {
 	e := &g.Latest
 	return groupBytes + len(g.subject.Function) + len(g.subject.WorkerID) +
-		len(e.Reason) + len(e.Type) + len(e.Message) + len(e.WorkerID)
+		len(e.Reason) + len(e.Type) + len(e.Message) + len(e.WorkerID) + len(e.TaskID)
 }
 
 // NewErrors returns a table that keeps up to perSubject groups for each subject. It has no room before SetMaxBytes.
@@ -87,6 +88,7 @@ func (t *Errors) Add(now time.Time, of Subject, e Error) {
 	if g.Latest.WorkerID != e.WorkerID {
 		g.Latest.WorkerID = strings.Clone(e.WorkerID)
 	}
+	g.Latest.TaskID = strings.Clone(e.TaskID)
 	t.bytes += g.size()
 	t.count(now, g)
 	t.trim(now)

@@ -1,0 +1,85 @@
+package detect
+
+import (
+	"time"
+
+	"reparto/internal/engine/dispatch"
+	"reparto/internal/engine/problem"
+)
+
+// detectPool reports why a function loses calls.
+func detectPool(found problem.Findings, pool *dispatch.PoolFacts, b Balancer) {
+	fact := func(kind problem.Kind, details ...any) problem.Fact {
+		return problem.Fact{Kind: kind, Function: pool.Function, Details: problem.Details(details...)}
+	}
+	inFile := func() bool {
+		_, inFile := b.FunctionLimits(pool.Function)
+		return inFile
+	}
+	if o := pool.Overloaded; o != nil {
+		found.Add(fact(problem.Overloaded, "waited", problem.Rounded(o.Waited), "hung_up", o.HungUp,
+			"max_wait", o.MaxWait, "limits_in_file", inFile()))
+	}
+	if s := pool.TooManySlots; s != nil {
+		found.Add(fact(problem.TooManySlots, "worker_id", s.WorkerID, "slots", s.Slots,
+			"took_alone", problem.Rounded(s.Alone), "took_lately", problem.Rounded(s.Lately),
+			"max_running", s.MaxRunning, "balance", "least-busy", "max_wait", s.MaxWait, "limits_in_file", inFile()))
+	}
+	if pool.ReachedMaxWait > 0 {
+		found.Add(fact(problem.MaxWait, "max_wait", pool.ReachedMaxWait))
+	}
+	if pool.Unserved {
+		found.Add(fact(problem.Unserved, "paused", pool.Paused))
+	}
+	if pool.TimesOut && !pool.HasKnownTrouble() {
+		found.Add(fact(problem.Timeouts))
+	}
+	if r := pool.Refusing; r != nil {
+		found.Add(withError(fact(problem.Refusing, "refused", r.Refused, "calls", r.Calls), r.Latest))
+	}
+	if d := pool.Denied; d != nil {
+		f := fact(problem.Denied, "count", d.Count, "status", d.Status)
+		f.For = d.For
+		found.Add(f)
+	}
+	if failing := pool.Failing; failing != nil {
+		found.Add(withError(fact(problem.FunctionFailing), failing.Latest))
+	}
+	for _, w := range pool.FailingWorkers {
+		f := withError(fact(problem.WorkerFailing, "passed_over", w.PassedOver), w.Latest)
+		f.Subject = w.WorkerID
+		found.Add(f)
+	}
+}
+
+// withError adds the latest error of a pool, which may be nil.
+func withError(f problem.Fact, e *dispatch.RecentError) problem.Fact {
+	if e == nil {
+		return f
+	}
+	f.Details = append(f.Details, problem.Details("task_id", e.TaskID, "reason", e.Reason)...)
+	if e.Outcome == dispatch.CallTimedOut {
+		f.Details = append(f.Details, problem.Details("timed_out", true)...)
+	}
+	f.Errors = []problem.Error{{
+		WorkerID: e.WorkerID, Reason: e.Reason, Type: e.Type, Message: e.Message, At: time.Now().Add(-e.Ago),
+	}}
+	return f
+}
+
+// detectWorkers reports the workers whose handlers hang, and those that are lost again and again.
+func detectWorkers(found problem.Findings, facts dispatch.Facts) {
+	hung, lost := facts.Workers()
+	for _, h := range hung {
+		found.Add(problem.Fact{
+			Kind: problem.HungHandlers, Function: h.Function, Subject: h.WorkerID, For: h.For,
+			Details: problem.Details("task_id", h.WaitingTaskID, "count", h.Hung, "slots", h.Slots),
+		})
+	}
+	for _, l := range lost {
+		found.Add(problem.Fact{
+			Kind: problem.WorkerLost, Subject: l.WorkerID,
+			Details: problem.Details("host", l.Host, "count", l.Losses, "ago", problem.Rounded(l.Ago), "reason", l.Reason),
+		})
+	}
+}

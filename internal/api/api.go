@@ -46,6 +46,7 @@ type shared struct {
 	admission *admission.Admission
 	log       *taskLog
 	confirmer Confirmer
+	monitor   *detect.Monitor // nil unless the backend is a detect.Balancer
 }
 
 // Tasks implements TaskService, except the streams, and the calls to methods of workers.
@@ -72,7 +73,6 @@ type Admin struct {
 	*shared
 	backend AdminBackend
 	text    *textpeers.Inventory
-	monitor *detect.Monitor
 }
 
 // Schedules implements ScheduleService.
@@ -110,10 +110,7 @@ func New(b Backend, o Options) *Services {
 	s.Tasks.seal.store = b
 	s.Tasks.pipes = output.NewPipes(o.Account)
 	s.scheduler = scheduler.New(b, s.scheduledTask, o.Scheduler)
-	o.Neighbours.Nodes, o.Neighbours.LinkError = o.Nodes, o.LinkError
-	s.monitor = detect.New(detect.Options{
-		Balancer: b, Neighbours: o.Neighbours, Services: s, Payloads: o.Payloads, Schedules: s.scheduler.Stats, Log: o.Log,
-	})
+	s.openMonitor()
 	s.serveOthers()
 	s.limitOwners()
 	return s

@@ -8,7 +8,6 @@ import (
 	"reparto/internal/core/task"
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/engine/output"
-	"reparto/internal/engine/problem"
 	"reparto/internal/engine/scheduler"
 )
 
@@ -122,11 +121,9 @@ type Limiter interface {
 	Keys(function, prefix string, limit int) (keys []dispatch.KeyInfo, total int)
 }
 
-// Pools shows how the calls and workers of functions are doing, and what is wrong; see dispatch.Dispatcher.
+// Pools shows how the calls and workers of functions are doing; see dispatch.Dispatcher.
 type Pools interface {
 	Pool(function string, limit int) dispatch.Pool
-	Facts() dispatch.Facts
-	Problems() *problem.Board
 }
 
 // Operator exposes administrative actions.

@@ -34,11 +34,6 @@ func (s *Tasks) isOrdinary(function string) bool {
 	return asMethod.Offered
 }
 
-// CountForwarded counts the status with which a server has answered a request for a function.
-func (s *Tasks) CountForwarded(function string, status int) {
-	s.admin.backend.Facts().CountStatus(function, status)
-}
-
 // CheckForwarded returns an error for the peer unless the caller may call the function, and that is forwarded.
 // Like CheckMethod, it waits while workers may still be reconnecting after the start.
 func (s *Tasks) CheckForwarded(ctx context.Context, function string) error {
@@ -49,7 +44,7 @@ func (s *Tasks) CheckForwarded(ctx context.Context, function string) error {
 	if found || err != nil {
 		return err
 	}
-	s.admin.backend.Facts().CountNoWorker(function)
+	s.countNoWorker(function)
 	message := fmt.Sprintf("no worker forwards %s, or its server is not ready: start one with --forward", function)
 	if s.isOrdinary(function) {
 		message = fmt.Sprintf("a worker offers %s as an ordinary function: give that or the HTTP server another name", function)

@@ -120,6 +120,9 @@ func (s *Admin) ListPoolProblems(ctx context.Context, req *pb.ListPoolProblemsRe
 }
 
 func (s *Admin) ownPoolProblems(*pb.ListPoolProblemsRequest) (*pb.ListPoolProblemsResponse, error) {
+	if s.monitor == nil {
+		return nil, errNoList
+	}
 	facts, cut := s.monitor.List()
 	isOfPools := func(k problem.Kind) bool { return k.Row().Area == problem.PoolsArea }
 	resp := &pb.ListPoolProblemsResponse{Truncated: slices.ContainsFunc(cut, isOfPools)}

@@ -9,10 +9,12 @@ import (
 	"sync"
 	"time"
 
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/api/detect"
 	"reparto/internal/api/survey"
@@ -20,11 +22,44 @@ import (
 	"reparto/internal/engine/problem"
 )
 
-// Monitor returns the detectors of problems. Its owner runs it.
-func (s *Admin) Monitor() *detect.Monitor { return s.monitor }
+// openMonitor creates the detectors of problems. They read a dispatcher's own state, which a Backend need not have.
+func (s *Services) openMonitor() {
+	b, isBalancer := s.backend.(detect.Balancer)
+	if !isBalancer {
+		return
+	}
+	neighbours := s.opt.Neighbours
+	neighbours.Nodes, neighbours.LinkError = s.opt.Nodes, s.opt.LinkError
+	s.monitor = detect.New(detect.Options{
+		Balancer: b, Neighbours: neighbours, Services: s, Payloads: s.opt.Payloads, Schedules: s.scheduler.Stats, Log: s.opt.Log,
+	})
+}
+
+// Monitor returns the detectors of problems, for its caller to run; nil unless the backend is a detect.Balancer.
+func (s *Services) Monitor() *detect.Monitor { return s.monitor }
+
+// errNoList refuses a call for problems if there is no Monitor.
+var errNoList = NewRefusal(codes.Unimplemented, reason.UnknownMethod, "this backend keeps no list of problems")
+
+// countNoWorker counts a call that is refused before it reaches the backend, because no worker offers its function.
+func (s *shared) countNoWorker(function string) {
+	if s.monitor != nil {
+		s.monitor.Facts().CountNoWorker(function)
+	}
+}
+
+// CountForwarded counts the status with which a server has answered a request for a function.
+func (s *shared) CountForwarded(function string, status int) {
+	if s.monitor != nil {
+		s.monitor.Facts().CountStatus(function, status)
+	}
+}
 
 // ListProblems implements AdminService.
 func (s *Admin) ListProblems(ctx context.Context, req *pb.ListProblemsRequest) (*pb.ListProblemsResponse, error) {
+	if s.monitor == nil {
+		return nil, errNoList
+	}
 	var stored *survey.Survey
 	var surveyErr error
 	var surveying sync.WaitGroup // beside the questions to other balancers, since both may wait for seconds
@@ -56,6 +91,9 @@ func (s *Admin) ListProblems(ctx context.Context, req *pb.ListProblemsRequest) (
 
 // ownProblems answers another balancer, which sees the other kinds itself.
 func (s *Admin) ownProblems(*pb.ListProblemsRequest) (*pb.ListProblemsResponse, error) {
+	if s.monitor == nil {
+		return nil, errNoList
+	}
 	return s.problemsHere(func(k problem.Kind) bool { return k.Row().Scope != problem.SeenByAll }), nil
 }
 

@@ -59,7 +59,7 @@ func TestRun_TypedForms_MeanTheSameAsFlagVariableAndKey(t *testing.T) {
 		{"attempts", "010", "attempts: 10 #"}, {"attempts", "1kB", "want a whole number"},
 		{"largest", "10MiB", "largest: 10485760 #"}, {"largest", "10 MB", "largest: 10000000 #"}, {"largest", "10M", "want 10MiB for"},
 		{"quiet", "off", "quiet: false #"}, {"quiet", "maybe", "want true or false"},
-		{"lines", "10/s", "lines: 10 #"}, {"lines", "30/min", "give a whole number"}, {"attempts", "1KiB", "invalid"},
+		{"lines", "10/s", "lines: 10 #"}, {"lines", "30/min", "give a whole number"}, {"attempts", "1KiB", "want a whole number"},
 		{"wait", "1d 30m", "wait: 24h30m #"}, {"caller-rate", "30/min", "caller-rate: 0.5 #"},
 		{"store", "file:~/data", filepath.FromSlash("store: file:/home/u/data #")}, {"store", "POSTGRES://H/D", "store: postgres://H/D #"}, {"store", "file://d3", "two slashes"},
 		{"tls-ca", "~/ca.pem", filepath.FromSlash("tls-ca: /home/u/ca.pem #")}, {"note", "~/Yes", "note: ~/Yes #"},

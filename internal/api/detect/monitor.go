@@ -66,6 +66,9 @@ func New(o Options) *Monitor {
 	return m
 }
 
+// Facts returns those of the balancer, for the borders that add to them.
+func (m *Monitor) Facts() dispatch.Facts { return m.o.Balancer.Facts() }
+
 // List runs the detectors that read only memory, and returns problem.Board.List. It does not block.
 func (m *Monitor) List() (all []problem.Fact, cut []problem.Kind) {
 	m.detect()
@@ -81,7 +84,7 @@ func (m *Monitor) Survey(ctx context.Context, cluster bool) (*survey.Survey, err
 // report to the Board themselves, and must not block for long. flags are problem.Log.Flags.
 func (m *Monitor) Run(ctx context.Context, flags []string, checks ...func(late time.Duration)) {
 	log := problem.Log{Board: m.board, To: m.o.Log, Flags: flags, HasRecovered: func(f problem.Fact) bool {
-		return m.o.Balancer.Facts().HasRecovered(f.Subject, f.Function)
+		return m.Facts().HasRecovered(f.Subject, f.Function)
 	}}
 	for began := time.Now(); loop.Sleep(ctx, m.interval); began = time.Now() {
 		late := time.Since(began) - m.interval

@@ -46,8 +46,8 @@ func detectPool(found problem.Findings, pool *dispatch.PoolFacts, b Balancer) {
 		found.Add(withError(fact(problem.FunctionFailing), failing.Latest))
 	}
 	for _, w := range pool.FailingWorkers {
-		f := withError(fact(problem.WorkerFailing, "passed_over", w.PassedOver), w.Latest)
-		f.Subject = w.WorkerID
+		f := withError(fact(problem.WorkerFailing), w.Latest)
+		f.Subject, f.Details = w.WorkerID, append(f.Details, problem.Details("passed_over", w.PassedOver)...)
 		found.Add(f)
 	}
 }

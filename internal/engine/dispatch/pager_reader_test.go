@@ -78,8 +78,8 @@ func TestColdReader_RecallsDuringARead_ShareBoundedReads(t *testing.T) {
 func TestColdReader_StoreHangs_ReportsAStallUntilARetrySucceeds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, s := startColdReader(t, nil)
-		if _, err := c.recall(t.Context(), "a"); !errors.As(err, new(*StoreError)) || len(s.problems.List()) != 1 {
-			t.Fatalf("the error is %v, and the stalls are %v", err, s.problems.List())
+		if _, err := c.recall(t.Context(), "a"); !errors.As(err, new(*StoreError)) || len(s.problems.Stalls()) != 1 {
+			t.Fatalf("the error is %v, and the stalls are %v", err, s.problems.Stalls())
 		}
 		<-s.reads
 		failed := time.Now()
@@ -87,8 +87,8 @@ func TestColdReader_StoreHangs_ReportsAStallUntilARetrySucceeds(t *testing.T) {
 			t.Errorf("the retry came after %v", time.Since(failed))
 		}
 		s.answers <- nil
-		if synctest.Wait(); len(s.problems.List()) != 0 {
-			t.Errorf("the stalls are still %v", s.problems.List())
+		if synctest.Wait(); len(s.problems.Stalls()) != 0 {
+			t.Errorf("the stalls are still %v", s.problems.Stalls())
 		}
 	})
 }

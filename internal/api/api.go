@@ -15,6 +15,7 @@ import (
 
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/api/admission"
+	"reparto/internal/api/detect"
 	"reparto/internal/api/textpeers"
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/engine/output"
@@ -46,6 +47,7 @@ type shared struct {
 	admission *admission.Admission
 	log       *taskLog
 	confirmer Confirmer
+	monitor   *detect.Monitor // nil unless the backend is a detect.Balancer
 }
 
 // Tasks implements TaskService, except the streams, and the calls to methods of workers.
@@ -109,6 +111,7 @@ func New(b Backend, o Options) *Services {
 	s.Tasks.seal.store = b
 	s.Tasks.pipes = cmp.Or(o.Pipes, output.NewPipes(o.Account))
 	s.scheduler = scheduler.New(b, s.scheduledTask, o.Scheduler)
+	s.openMonitor()
 	s.serveOthers()
 	s.limitOwners()
 	return s

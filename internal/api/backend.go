@@ -124,7 +124,6 @@ type Limiter interface {
 // Pools shows how the calls and workers of functions are doing; see dispatch.Dispatcher.
 type Pools interface {
 	Pool(function string, limit int) dispatch.Pool
-	PoolProblems() (all []dispatch.PoolProblem, more bool)
 }
 
 // Operator exposes administrative actions.

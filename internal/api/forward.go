@@ -54,6 +54,7 @@ func (s *Tasks) CheckForwarded(ctx context.Context, function string) error {
 	if found || err != nil {
 		return err
 	}
+	s.countNoWorker(function)
 	message := fmt.Sprintf("no worker forwards %s, or its server is not ready: start one with --forward", function)
 	if s.isOrdinary(function) {
 		message = fmt.Sprintf("a worker offers %s as an ordinary function: give that or the HTTP server another name", function)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -13,6 +14,7 @@ import (
 	"reparto/internal/cli/display"
 	"reparto/internal/cli/doctor"
 	"reparto/internal/cli/storetools"
+	"reparto/internal/host/flagunit"
 	"reparto/internal/host/redact"
 	"reparto/internal/host/visible"
 )
@@ -58,7 +60,7 @@ do the same for the RabbitMQ server and the blob store.`,
 	f.SortFlags = false
 	d.balancer.AddFlags(f)
 	f.DurationVar(&d.idle, "idle", 0, "test streams that are idle for this `TIME`; 0: none")
-	f.IntVar(&d.largest, "largest", 0, "try messages up to this many `BYTES`; 0: the balancer's own limit, -1: none")
+	flagunit.Size(f, &d.largest, "largest", 0, "try messages up to this many `BYTES`; 0: the balancer's own limit, -1: none")
 	f.DurationVar(&d.expiryWarning, "expiry-warning", 30*24*time.Hour, "warn of certificates that expire within this time")
 	f.DurationVar(&d.timeout, "timeout", 10*time.Second, "how long each connection and each call may take; large messages three times as long")
 	f.StringVar(&d.blobs, "blobs", "", "examine this blob store and no balancer: a `LOCATION` as in the balancers' --blobs")
@@ -110,7 +112,7 @@ func (d *doctorFlags) examine(cmd *cobra.Command) error {
 	_ = first.Close() // it was never used
 	o := doctor.Options{
 		Target: d.balancer.Target, ServerName: d.balancer.ServerName(), Timeout: d.timeout, ExpiryWarning: d.expiryWarning,
-		Idle: d.idle, Largest: d.largest,
+		Idle: d.idle, Largest: d.largest, CommandFlags: cli.PeerArguments(cmd.Flags()),
 		Dial: func(more ...grpc.DialOption) (*grpc.ClientConn, error) {
 			return d.balancer.Dial(cmd.Context(), nil, more...)
 		},
@@ -180,6 +182,9 @@ func reportExit(cmd *cobra.Command, out *watched, report *doctor.Report, err err
 // printFinding writes a finding; out keeps the error.
 func printFinding(out *watched, f doctor.Finding, asJSON bool) {
 	if asJSON {
+		if f.Command != "" {
+			f.Do += `: "` + f.Command + `"`
+		}
 		printObject(out, f)
 		return
 	}
@@ -189,7 +194,15 @@ func printFinding(out *watched, f doctor.Finding, asJSON bool) {
 		text += ". Do: " + display.Clean(f.Do)
 	}
 	width, _ := cli.TerminalSize(out.w)
-	_, _ = fmt.Fprintln(out, head+display.Wrap(text, width, len(head)))
+	switch {
+	case f.Command == "":
+		text = display.Wrap(text, width, len(head))
+	case width > len(head): // a command is never broken, so that it can be pasted
+		text = display.Wrap(text+":", width, len(head)) + "\n" + strings.Repeat(" ", len(head)) + f.Command
+	default:
+		text += `: "` + f.Command + `"`
+	}
+	_, _ = fmt.Fprintln(out, head+text)
 }
 
 func printAdvice(out *watched, a doctor.Advice, asJSON, first bool) {

@@ -235,7 +235,7 @@ var problemLooks = map[problem.Kind]problemLook{
 	problem.Unserved: {
 		"Calls", toFunction,
 		"{{if .paused}}{{.function}} está en pausa{{else}}ningún trabajador ofrece {{.function}}{{end}}, y sus llamadas se pierden",
-		"{{if .paused}}reanúdela{{else}}arranque un trabajador que la ofrezca, o vea por qué se fueron los suyos{{end}}",
+		"{{if .paused}}reanúdela{{else}}arranque un trabajador que la ofrezca, o vea por qué se fueron o pausaron los suyos{{end}}",
 	},
 	problem.Timeouts: {
 		"Calls", toFunction, "{{.function}}: más de un quinto de sus llamadas agota su plazo",
@@ -253,8 +253,11 @@ var problemLooks = map[problem.Kind]problemLook{
 	},
 
 	problem.NoWorker: {
-		"WaitingKind", toFunction, "ningún trabajador ofrece {{.function}}" + esWaiting,
-		"arranque un trabajador con exactamente este nombre de función, o cancele las tareas",
+		"WaitingKind", toFunction,
+		"{{if .workers_paused}}los trabajadores de {{.function}} están en pausa{{else}}ningún trabajador ofrece {{.function}}{{end}}" +
+			esWaiting,
+		"{{if .workers_paused}}vea en sus registros por qué no están listos sus servidores{{else}}" +
+			"arranque un trabajador con exactamente este nombre de función, o cancele las tareas{{end}}",
 	},
 	problem.Oversized: {
 		"WaitingKind", toFunction,

@@ -44,8 +44,9 @@ type QueueFacts struct {
 	Growth int
 	// ExampleID is one of the tasks; empty if all are cold.
 	ExampleID string
-	// HasWorker says that a worker of this balancer offers the function, even if that one drains.
-	HasWorker bool
+	// HasWorker says that a worker of this balancer offers the function, even if that one drains. One that has paused
+	// counts only for HasPausedWorker.
+	HasWorker, HasPausedWorker bool
 	Oversized task.Oversized
 }
 
@@ -155,7 +156,8 @@ func (f *function) queueFacts(now time.Time) QueueFacts {
 		ExampleID: f.queue.exampleID(), Oversized: f.oversized(),
 	}
 	for _, ses := range f.ring.Members {
-		if !ses.remote() {
+		facts.HasPausedWorker = facts.HasPausedWorker || ses.paused
+		if !ses.remote() && !ses.paused {
 			facts.HasWorker = true
 			break
 		}
@@ -194,7 +196,7 @@ func (p *Pools) refusingOf(now time.Time, f *function) *Refusing {
 	return facts
 }
 
-// failingOf returns the failing workers of f that are not draining. If there is none, the function is failing as long
+// failingOf returns the failing workers of f that take tasks. If there is none, the function is failing as long
 // as no worker has succeeded since the latest error of a streak.
 func (p *Pools) failingOf(now time.Time, f *function) (workers []Failing, function *Failing) {
 	if !p.core.Failing.mayHaveMarks() {
@@ -209,7 +211,7 @@ func (p *Pools) failingOf(now time.Time, f *function) (workers []Failing, functi
 		}
 		lastError := ses.joined.Add(o.streak.last)
 		switch {
-		case ses.draining:
+		case !ses.takesTasks():
 		case o.mark == workerFailing && len(workers) < maxFailingFacts:
 			workers = append(workers, Failing{ses.WorkerID, f.ring.PassesOver(), p.lastError(now, ses, o)})
 		case o.mark == functionFailing && lastError.After(lastUnblamed):
@@ -276,7 +278,7 @@ func (p *Pools) SlotUse(now time.Time, function string) SlotUse {
 	}
 	var busy []*Session
 	for _, ses := range f.ring.Members {
-		if !ses.remote() && !ses.draining && ses.free() <= 0 {
+		if !ses.remote() && ses.takesTasks() && ses.free() <= 0 {
 			busy = append(busy, ses)
 		}
 		if len(busy) == maxSlotUseSessions {

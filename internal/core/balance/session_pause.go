@@ -21,6 +21,7 @@ func (p *Pauses) Set(now time.Time, ses *Session, paused bool) {
 	for i := range ses.offers {
 		o := &ses.offers[i]
 		o.fn.ring.Rejoin(o.pos)
+		p.core.Pools.joined(o.fn)
 		p.core.Failing.setMark(ses, o, o.mark)
 	}
 	p.core.sessions.offers.changed = true

@@ -310,7 +310,7 @@ var Table = []Row{
 		Kind: Unserved, Area: PoolsArea, Severity: Severe,
 		Message: "{{if .paused}}the function is paused{{else}}no worker offers the function{{end}}, so its calls are lost",
 		Text:    "{{if .paused}}{{.function}} is paused{{else}}no worker offers {{.function}}{{end}}, so its calls are lost",
-		Remedy:  "{{if .paused}}resume it{{else}}start a worker that offers it, or see why its workers have left{{end}}",
+		Remedy:  "{{if .paused}}resume it{{else}}start a worker that offers it, or see why its workers have left or paused{{end}}",
 		Command: func(f *Fact) []string {
 			if f.Detail("paused") == true {
 				return ofFunction("resume")(f)
@@ -343,8 +343,9 @@ var Table = []Row{
 	{
 		Kind: NoWorker, Area: QueuesArea, Severity: Severe, Delay: 30 * time.Second,
 		Message: "tasks wait for a function that no worker offers",
-		Text:    "no worker offers {{.function}}" + waiting,
-		Remedy:  "start a worker with a handler for exactly this name, or cancel the tasks",
+		Text:    "{{if .workers_paused}}the workers of {{.function}} have paused{{else}}no worker offers {{.function}}{{end}}" + waiting,
+		Remedy: "{{if .workers_paused}}see in their logs why their servers are not ready{{else}}" +
+			"start a worker with a handler for exactly this name, or cancel the tasks{{end}}",
 	},
 	{
 		Kind: Oversized, Area: QueuesArea, Severity: Severe, Delay: 30 * time.Second,

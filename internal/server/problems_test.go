@@ -21,6 +21,7 @@ import (
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/engine/problem"
 	"reparto/internal/test/testkit"
+	"reparto/internal/wire/forward"
 	"reparto/worker"
 )
 
@@ -163,6 +164,32 @@ func TestProblems_JobsLackAWorker_AreNamedOnlyIfThatLasts(t *testing.T) {
 		if n := strings.Count(b.log.String(), `no worker offers" function=f task_id=orphan count=1`); n != 2 {
 			t.Errorf("the log has it %d times:\n%s", n, b.log)
 		}
+	})
+}
+
+func TestProblems_AllWorkersHavePaused_IsNamedUntilOneResumes(t *testing.T) {
+	simulate(t, func(t *testing.T, at *site) {
+		b, server := at.observed(Options{}), new(forward.Readiness)
+		server.SetPaused(true)
+		testkit.Background(t, func(ctx context.Context) error {
+			return worker.Run(forward.WithReadiness(ctx, server), b.conn, worker.Handlers{"f": taking(0)}, worker.Options{})
+		})
+		time.Sleep(time.Minute)
+		b.wantListed()
+		b.enqueueJob(client.DurableTask{Function: "f"})
+		time.Sleep(time.Minute)
+		b.wantListed(problem.NoWorker)
+		wantTexts(t, b.page("/console/", "en"), "The workers of f have paused")
+		wantTexts(t, b.page("/console/workers", "en"), " paused ")
+
+		if _, err := b.Submit(t.Context(), client.Task{Function: "f", FailFast: true}); err == nil {
+			t.Fatal("a call has succeeded")
+		}
+		time.Sleep(20 * time.Second)
+		b.wantListed(problem.Unserved)
+		server.SetPaused(false)
+		time.Sleep(time.Second)
+		b.wantListed()
 	})
 }
 

@@ -28,3 +28,7 @@ s/"--claim-window=2m", (`--reconnect-window=\$\{window\}`)/`--claim-window=${win
 
 # The upgrade step for a step in changing-code.test.ts, whose handler passes its error on after another step.
 /^function failsOnce\(error: Error\): Part/,/^}/ s/^    \}\);$/    }, { decision: false });/
+
+# Two private names of the Python SDK that have moved.
+s/watch\.heard_at/watch.has_response/
+s/setattr\(following, "SILENCE"/setattr(stream_calls, "SILENCE"/

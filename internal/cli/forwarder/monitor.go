@@ -54,6 +54,7 @@ type monitor struct {
 	// failures counts the requests that have cast doubt. A probe says nothing about those after its start.
 	failures uint64
 	warned   time.Time // when the log last said that the server is not ready; zero while it is
+	cause    string    // of that line
 }
 
 func newMonitor(s *Server, log *slog.Logger) *monitor {
@@ -178,22 +179,25 @@ func (m *monitor) check(ctx context.Context) {
 	err := m.probe(ctx)
 	switch {
 	case ctx.Err() != nil:
-	case err != nil && m.fail():
+	case err != nil && m.fail(err):
 		m.log.Warn("the server is not ready, so the worker takes no requests", "url", m.server.URL(), "error", err)
 	case err == nil && m.pass(failures):
 		m.log.Info("the server is ready", "url", m.server.URL())
 	}
 }
 
-// fail applies a bad probe, and reports whether to log that.
-func (m *monitor) fail() bool {
+// fail applies a bad probe, and reports whether to log that. A server that starts has one cause after another.
+func (m *monitor) fail(cause error) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.set(notReady)
-	if time.Since(m.warned) < remindAfter {
+	for errors.Unwrap(cause) != nil { // without the ports of one connection
+		cause = errors.Unwrap(cause)
+	}
+	if time.Since(m.warned) < remindAfter && cause.Error() == m.cause {
 		return false
 	}
-	m.warned = time.Now()
+	m.warned, m.cause = time.Now(), cause.Error()
 	return true
 }
 

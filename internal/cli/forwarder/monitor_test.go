@@ -6,18 +6,22 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"google.golang.org/grpc/test/bufconn"
+
+	"reparto/internal/test/testkit"
 )
 
 // watched is a monitor with a server in memory. The server answers with status, or not at all while that is 0.
 type watched struct {
 	*monitor
 	t              *testing.T
+	warnings       *testkit.Output
 	status, probes atomic.Int32
 	path           atomic.Value // of the last probe
 	answerAfter    atomic.Int64
@@ -32,7 +36,8 @@ func watch(t *testing.T, healthPath string) *watched {
 	if err != nil {
 		t.Fatal(err)
 	}
-	w := &watched{monitor: newMonitor(s, slog.New(slog.DiscardHandler)), t: t}
+	log := new(testkit.Output)
+	w := &watched{monitor: newMonitor(s, log.Logger(slog.LevelWarn)), t: t, warnings: log}
 	w.status.Store(http.StatusOK)
 	listener := bufconn.Listen(1 << 10)
 	w.transport.DialContext = func(ctx context.Context, _, _ string) (net.Conn, error) { return listener.DialContext(ctx) }
@@ -120,6 +125,19 @@ func TestMonitor_BusyWithHealthPath_PausesAfterALateOrBadAnswer(t *testing.T) {
 			w.after(probeInterval+probeTimeout, "a good answer", false)
 		})
 	}
+}
+
+func TestMonitor_StaysNotReady_LogsEachNewCauseOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := watch(t, "/health")
+		for _, status := range []int32{503, 500} {
+			w.status.Store(status)
+			w.after(10*time.Second, "bad answers", true)
+		}
+		if log := w.warnings.String(); strings.Count(log, "not ready") != 2 || !strings.Contains(log, "with 500") {
+			t.Errorf("the log has:\n%s", log)
+		}
+	})
 }
 
 func TestMonitor_Doubt_HoldsRequestsUntilTheVerdict(t *testing.T) {

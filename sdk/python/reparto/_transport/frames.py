@@ -2,6 +2,8 @@
 
 grpcio's public API can only block until a frame has come, so each call has a thread. grpc.aio would
 need none. But it hangs under gevent, and in grpcio 1.51 it logs errors if a process has two loops.
+The channel option SingleThreadedUnaryStream would halve the cost, but leaks 20 kB for each call
+that is cancelled.
 """
 
 import asyncio

@@ -100,8 +100,8 @@ type workersElsewhere struct {
 // functionsPage is how many functions the other balancers list at a time.
 const functionsPage = 1000
 
-// findWorkers asks the other balancers which of these functions have workers.
-func (n *Neighbours) findWorkers(ctx context.Context, functions []string) (found workersElsewhere) {
+// findWorkers asks the other balancers which of these functions have workers. own counts the workers of this balancer.
+func (n *Neighbours) findWorkers(ctx context.Context, functions []string, own int) (found workersElsewhere) {
 	isOther := func(node dispatch.NodeInfo) bool { return !node.Self && node.Connected }
 	if n.Store == nil || n.HasLink || !slices.ContainsFunc(n.nodes(), isOther) {
 		return found
@@ -112,7 +112,7 @@ func (n *Neighbours) findWorkers(ctx context.Context, functions []string) (found
 	}
 	for after := ""; ; {
 		load := n.Store.Load(ctx, after, limit)
-		found.any = load.Totals.Sessions > 0
+		found.any = load.Totals.Sessions > own
 		for i := range load.Functions {
 			if f := &load.Functions[i]; f.Workers > 0 && slices.Contains(functions, f.Name) {
 				found.functions = append(found.functions, f.Name)

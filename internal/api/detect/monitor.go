@@ -47,7 +47,6 @@ const usualInterval = 5 * time.Second
 // Monitor runs the detectors. Its methods may be called concurrently.
 type Monitor struct {
 	o        Options
-	board    *problem.Board
 	interval time.Duration
 	surveyor *surveyor
 
@@ -57,12 +56,12 @@ type Monitor struct {
 
 // New returns a Monitor.
 func New(o Options) *Monitor {
-	m := &Monitor{o: o, board: o.Balancer.Problems(), interval: usualInterval}
+	m := &Monitor{o: o, interval: usualInterval}
 	if lease := o.Neighbours.Lease; lease > 0 {
 		m.interval = min(m.interval, lease/3)
 	}
 	m.queues = queueDetector{balancer: o.Balancer, interval: m.interval}
-	m.surveyor = &surveyor{o: &m.o, board: m.board, turn: make(chan struct{}, 1)}
+	m.surveyor = &surveyor{o: &m.o, turn: make(chan struct{}, 1)}
 	return m
 }
 
@@ -72,7 +71,7 @@ func (m *Monitor) Facts() dispatch.Facts { return m.o.Balancer.Facts() }
 // List runs the detectors that read only memory, and returns problem.Board.List. It does not block.
 func (m *Monitor) List() (all []problem.Fact, cut []problem.Kind) {
 	m.detect()
-	return m.board.List()
+	return m.o.Balancer.Problems().List()
 }
 
 // Survey searches the store for problems, which later lists have. It returns what it has read. An error is that of ctx.
@@ -83,7 +82,7 @@ func (m *Monitor) Survey(ctx context.Context, cluster bool) (*survey.Survey, err
 // Run examines the balancer at intervals and writes the log, until ctx ends. Each round first calls the checks, which
 // report to the Board themselves, and must not block for long. flags are problem.Log.Flags.
 func (m *Monitor) Run(ctx context.Context, flags []string, checks ...func(late time.Duration)) {
-	log := problem.Log{Board: m.board, To: m.o.Log, Flags: flags, HasRecovered: func(f problem.Fact) bool {
+	log := problem.Log{Board: m.o.Balancer.Problems(), To: m.o.Log, Flags: flags, HasRecovered: func(f problem.Fact) bool {
 		return m.Facts().HasRecovered(f.Subject, f.Function)
 	}}
 	for began := time.Now(); loop.Sleep(ctx, m.interval); began = time.Now() {
@@ -122,7 +121,7 @@ func (m *Monitor) detect() dispatch.Info {
 		}
 	}
 	queues.end(info)
-	m.board.SetDetected(found)
+	m.o.Balancer.Problems().SetDetected(found)
 	return info
 }
 
@@ -134,7 +133,7 @@ func (m *Monitor) findWorkersElsewhere(ctx context.Context, info dispatch.Info) 
 	if !isDue {
 		return
 	}
-	found := m.o.Neighbours.findWorkers(ctx, functions)
+	found := m.o.Neighbours.findWorkers(ctx, functions, info.Sessions)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.queues.elsewhere = found

@@ -30,7 +30,6 @@ var surveyedKinds = []problem.Kind{
 // unless a caller asks for the list.
 type surveyor struct {
 	o     *Options
-	board *problem.Board
 	begun atomic.Int64 // counts the surveys
 
 	turn chan struct{} // holds a token during a survey, and guards what follows
@@ -98,7 +97,7 @@ func (s *surveyor) run(ctx context.Context, cluster bool) {
 	detectRetries(found, taken.Retried)
 	detectSchedules(found, taken.Schedules.Troubled)
 	for _, kind := range surveyedKinds {
-		s.board.Set(kind, found[kind]...)
+		s.o.Balancer.Problems().Set(kind, found[kind]...)
 	}
 	last := &s.last
 	last.Survey = &survey.Survey{ // only what take's callers need, since the tasks may be large

@@ -2,7 +2,10 @@ package server
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -53,6 +56,27 @@ func TestCleanUp_ParentEnds_RunsUnlessThatHasSucceeded(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestCleanUp_Fails_IsAProblemWhoseCommandShowsTheCause(t *testing.T) {
+	inSimulation(t, Options{}, func(s *outputScene) {
+		h := &handler{outputScene: s}
+		h.holder.work(worker.Handlers{"undo": func(context.Context, worker.Task) ([]byte, error) {
+			return nil, worker.Fail("NO_REFUND", errors.New("the bank refuses"))
+		}}, 1)
+		id := h.start(cleanUp("release"))
+		h.fail("")
+		h.awaitEnd(id)
+
+		resp, err := pb.NewAdminServiceClient(h.holder.conn).ListProblems(h.Context(), &pb.ListProblemsRequest{})
+		at := slices.IndexFunc(resp.GetProblems(), func(p *pb.Problem) bool { return p.GetKind() == "clean_up_failed" })
+		if at < 0 || resp.GetProblems()[at].GetSubject() != id {
+			h.Fatalf("the list is %v, %v", resp, err)
+		}
+		if said := h.holder.command(resp.GetProblems()[at].GetArguments()...); !strings.Contains(said, "the bank refuses") {
+			h.Errorf("the command says %s", said)
+		}
+	})
 }
 
 func TestRetry_RunHasCleanUps_NeedsAName(t *testing.T) {

@@ -84,7 +84,8 @@ func TestProblems_TwiceTheLoadWithoutTimeouts_IsAGrowingQueueUntilWorkersAreAdde
 			succeeded = append(succeeded, b.submit("f", 8))
 			time.Sleep(time.Second)
 		}
-		wantTexts(t, b.wantListed(problem.QueueGrowing)[0].GetProblem(), "the queue of f keeps growing", "tasks that wait: 19")
+		time.Sleep(time.Second / 2) // no task ends then
+		wantTexts(t, b.wantListed(problem.QueueGrowing)[0].GetProblem(), "the queue of f keeps growing", "tasks that wait: 196")
 		b.workAs("more", doneAfter(time.Second), 200)
 		for _, wait := range succeeded {
 			wait()
@@ -361,8 +362,10 @@ func TestDoctor_WholeRun_CountsAsNoRefusalAndLeavesNoProblem(t *testing.T) {
 	if calls, tasks := b.s.services.RefusalCounts(); len(calls)+len(tasks) > 0 {
 		t.Errorf("the refusals are %v and %v", calls, tasks)
 	}
-	_, page := b.request("GET", "/console/", nil)
-	if wantTexts(t, page, "No problems found"); strings.Contains(page, "doctor-") {
-		t.Error("the function of doctor's worker is still listed")
-	}
+	var page string
+	testkit.Eventually(t, "the function of doctor's worker is no longer listed", func() bool {
+		_, page = b.request("GET", "/console/", nil)
+		return !strings.Contains(page, "doctor-")
+	})
+	wantTexts(t, page, "No problems found")
 }

@@ -206,6 +206,9 @@ func (b *border) addLimits() {
 		func() *pb.ListKeysRequest { return &pb.ListKeysRequest{Function: "f"} })
 	unary(b, "GetPool", func(r *pb.GetPoolRequest) (*pb.GetPoolResponse, error) { return h.admin.GetPool(h.ctx, r) },
 		func() *pb.GetPoolRequest { return &pb.GetPoolRequest{Function: "f"} })
+	unary(b, "ListProblems", func(r *pb.ListProblemsRequest) (*pb.ListProblemsResponse, error) {
+		return h.admin.ListProblems(h.ctx, r)
+	}, func() *pb.ListProblemsRequest { return &pb.ListProblemsRequest{} })
 	unary(b, "ListPoolProblems", func(r *pb.ListPoolProblemsRequest) (*pb.ListPoolProblemsResponse, error) {
 		return h.admin.ListPoolProblems(h.ctx, r)
 	}, func() *pb.ListPoolProblemsRequest { return &pb.ListPoolProblemsRequest{} })

@@ -65,7 +65,8 @@ func inTerminalOf(t *testing.T, columns uint16, args ...string) string {
 func wantNarrow(t *testing.T, what, out string) {
 	t.Helper()
 	for line := range strings.Lines(out) {
-		if width := ansi.StringWidth(strings.TrimSuffix(line, "\n")); width > 80 {
+		isCommand := strings.HasPrefix(strings.TrimSpace(line), "reparto ") // it stays whole, so that it can be pasted
+		if width := ansi.StringWidth(strings.TrimSuffix(line, "\n")); width > 80 && !isCommand {
 			t.Errorf("%s: a line has %d columns: %s", what, width, line)
 		}
 	}

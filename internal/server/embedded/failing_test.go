@@ -56,6 +56,7 @@ func TestFailingWorker_AvoidedOrNot_IsNamedAtEveryDoor(t *testing.T) {
 			h.ServeHTTP(w, httptest.NewRequest(http.MethodGet, path, nil))
 			return w.Body.String()
 		}
+		log.WaitFor(t, "worker is failing")
 		for _, door := range []struct{ got, want string }{
 			{log.String(), fmt.Sprint("worker_id=broken function=ocr .* reason=HANDLER_ERROR passed_over=", !c.off)},
 			{command("workers"), fmt.Sprintf(`broken .* failing +\S+ +%d +%[1]d .*\nsound .* ready +\S+ +\d+ +0 `, c.failed)},

@@ -66,6 +66,10 @@ func TestOverview_RealTrouble_LeadsToTheLineThatFailed(t *testing.T) {
 	w.open("")
 	w.wants("No problems found.")
 	b.trouble()
+	b.eventually("the tasks have lacked a worker for long enough", func() bool {
+		text, _ := chromedp.Run(w.ctx, chromedp.Evaluate[string](`document.body.innerText`)) // fails while a page is loaded
+		return strings.Contains(text, "No worker offers")
+	})
 	w.wants(problems...) // the open page has updated itself
 	w.open("settings")
 	must(w, chromedp.Evaluate[chromedp.Void](`sessionStorage.setItem("paused", "yes")`)) // no page reloads under a click

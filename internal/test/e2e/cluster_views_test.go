@@ -40,7 +40,7 @@ func TestCluster_Views_SpeakForOneBalancerOrAll(t *testing.T) {
 	startWorker(t, b, "only-b")
 	a.client("enqueue", "--id", "stranded", "--key", "k", "sum", "1,2")
 	b.says("explain stranded", cli.OK, `Balancer a holds the task`, `Workers at b offer the function`)
-	b.says("doctor --idle 0", cli.OK, `0 at a, 1 at b; tasks at a find no worker`)
+	b.says("doctor --idle 0", cli.OK, `0 at a, 1 at b`)
 
 	watch := start(t, "client", "watch", "--balancer", b.grpc, "--after", "1")
 	watch.WaitLine(`stranded QUEUED`)

@@ -188,9 +188,14 @@ func TestProblems_AllWorkersHavePaused_IsNamedUntilOneResumes(t *testing.T) {
 		}
 		time.Sleep(20 * time.Second)
 		b.wantListed(problem.Unserved)
+		wantTexts(t, b.page("/console/", "en"), "The workers of f have paused, so its calls are lost", "See in their logs")
 		server.SetPaused(false)
 		time.Sleep(time.Second)
 		b.wantListed()
+
+		b.enqueueJob(client.DurableTask{Function: "/http/llm"})
+		time.Sleep(time.Minute)
+		wantTexts(t, b.page("/console/", "en"), "a worker with --forward llm=URL")
 	})
 }
 

@@ -1,10 +1,12 @@
 package detect
 
 import (
+	"strings"
 	"time"
 
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/engine/problem"
+	"reparto/internal/wire/forward"
 )
 
 // detectPool reports why a function loses calls.
@@ -29,7 +31,7 @@ func detectPool(found problem.Findings, pool *dispatch.PoolFacts, b Balancer) {
 		found.Add(fact(problem.MaxWait, "max_wait", pool.ReachedMaxWait))
 	}
 	if pool.Unserved {
-		found.Add(fact(problem.Unserved, "paused", pool.Paused))
+		found.Add(fact(problem.Unserved, append(absence(pool), "paused", pool.Paused)...))
 	}
 	if pool.TimesOut && !pool.HasKnownTrouble() {
 		found.Add(fact(problem.Timeouts))
@@ -50,6 +52,17 @@ func detectPool(found problem.Findings, pool *dispatch.PoolFacts, b Balancer) {
 		f.Subject, f.Details = w.WorkerID, append(f.Details, problem.Details("passed_over", w.PassedOver)...)
 		found.Add(f)
 	}
+}
+
+// absence returns the details that say what would bring a function a worker.
+func absence(pool *dispatch.PoolFacts) []any {
+	switch {
+	case pool.WorkersPaused:
+		return []any{"workers_paused", true}
+	case forward.IsFunction(pool.Function):
+		return []any{"server", strings.TrimPrefix(pool.Function, forward.Prefix)}
+	}
+	return nil
 }
 
 // withError adds the latest error of a pool, which may be nil.

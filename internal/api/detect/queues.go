@@ -110,10 +110,7 @@ func (r *queueRound) lacksWorker(pool *dispatch.PoolFacts) {
 		since = time.Now()
 	}
 	r.stillLacks[pool.Function] = since
-	f := waiting(problem.NoWorker, pool, "reason", reason.NoWorker)
-	if pool.Queue.HasPausedWorker {
-		f.Details = append(f.Details, problem.Details("workers_paused", true)...)
-	}
+	f := waiting(problem.NoWorker, pool, append(absence(pool), "reason", reason.NoWorker)...)
 	f.For = time.Since(since)
 	if slices.Contains(r.elsewhere.functions, pool.Function) {
 		f.Kind, f.Delay = problem.Stranded, strandedRounds*r.interval

@@ -72,6 +72,10 @@ const (
 	esReachWorkers = "arranque todos los balanceadores con --link store, o conecte los trabajadores a cada uno"
 	esCommonCauses = "{{if .timed_out}}a qué espera el código, el plazo, y si los trabajadores tienen demasiadas plazas" +
 		"{{else}}el código, los servicios que usa, y los datos{{end}}"
+	esNoWorker = "{{if .workers_paused}}los trabajadores de {{.function}} están en pausa" +
+		"{{else}}ningún trabajador ofrece {{.function}}{{end}}"
+	esBringWorker = "{{if .workers_paused}}vea en sus registros por qué no están listos sus servidores" +
+		"{{else if .server}}arranque un trabajador con --forward {{.server}}=URL{{else}}"
 	esWaiting = "; tareas en espera: {{.count}}, la más antigua desde hace {{.waited}}"
 )
 
@@ -234,8 +238,9 @@ var problemLooks = map[problem.Kind]problemLook{
 	},
 	problem.Unserved: {
 		"Calls", toFunction,
-		"{{if .paused}}{{.function}} está en pausa{{else}}ningún trabajador ofrece {{.function}}{{end}}, y sus llamadas se pierden",
-		"{{if .paused}}reanúdela{{else}}arranque un trabajador que la ofrezca, o vea por qué se fueron o pausaron los suyos{{end}}",
+		"{{if .paused}}{{.function}} está en pausa{{else}}" + esNoWorker + "{{end}}, y sus llamadas se pierden",
+		"{{if .paused}}reanúdela{{else}}" + esBringWorker +
+			"arranque un trabajador que la ofrezca, o vea por qué se fueron los suyos{{end}}{{end}}",
 	},
 	problem.Timeouts: {
 		"Calls", toFunction, "{{.function}}: más de un quinto de sus llamadas agota su plazo",
@@ -253,11 +258,8 @@ var problemLooks = map[problem.Kind]problemLook{
 	},
 
 	problem.NoWorker: {
-		"WaitingKind", toFunction,
-		"{{if .workers_paused}}los trabajadores de {{.function}} están en pausa{{else}}ningún trabajador ofrece {{.function}}{{end}}" +
-			esWaiting,
-		"{{if .workers_paused}}vea en sus registros por qué no están listos sus servidores{{else}}" +
-			"arranque un trabajador con exactamente este nombre de función, o cancele las tareas{{end}}",
+		"WaitingKind", toFunction, esNoWorker + esWaiting,
+		esBringWorker + "arranque un trabajador con exactamente este nombre de función, o cancele las tareas{{end}}",
 	},
 	problem.Oversized: {
 		"WaitingKind", toFunction,

@@ -48,6 +48,8 @@ func (s *State) endLongWait(now time.Time, e *entry) {
 	switch {
 	case f.paused:
 		cure = "the function is paused"
+	case f.workersHavePaused():
+		cure = "its workers have paused"
 	case f.ring.Active() == 0:
 		cure = "no worker offers the function"
 	}

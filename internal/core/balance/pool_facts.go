@@ -15,6 +15,8 @@ type PoolFacts struct {
 	Function string
 	Paused   bool
 	Queue    QueueFacts
+	// WorkersPaused says that no worker takes its tasks, and some have paused.
+	WorkersPaused bool
 
 	// Unserved says that it has lost calls lately, and is still paused or without a worker.
 	Unserved bool
@@ -45,8 +47,8 @@ type QueueFacts struct {
 	// ExampleID is one of the tasks; empty if all are cold.
 	ExampleID string
 	// HasWorker says that a worker of this balancer offers the function, even if that one drains. One that has paused
-	// counts only for HasPausedWorker.
-	HasWorker, HasPausedWorker bool
+	// does not count.
+	HasWorker bool
 	Oversized task.Oversized
 }
 
@@ -127,6 +129,7 @@ func (p *Pools) factsOf(now time.Time, f *function) PoolFacts {
 	t := &f.pool.troubles
 	facts := PoolFacts{Function: f.name, Paused: f.paused, Queue: f.queueFacts(now)}
 	facts.FailingWorkers, facts.Failing = p.failingOf(now, f)
+	facts.WorkersPaused = f.workersHavePaused()
 	if f.isUnserved() {
 		facts.Unserved = t.unserved.isOn(now)
 		return facts
@@ -156,7 +159,6 @@ func (f *function) queueFacts(now time.Time) QueueFacts {
 		ExampleID: f.queue.exampleID(), Oversized: f.oversized(),
 	}
 	for _, ses := range f.ring.Members {
-		facts.HasPausedWorker = facts.HasPausedWorker || ses.paused
 		if !ses.remote() && !ses.paused {
 			facts.HasWorker = true
 			break

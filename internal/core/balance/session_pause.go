@@ -30,3 +30,16 @@ func (p *Pauses) Set(now time.Time, ses *Session, paused bool) {
 
 // Paused reports whether the worker has paused the session.
 func (ses *Session) Paused() bool { return ses.paused }
+
+// workersHavePaused reports whether no session takes the tasks of f, and some have paused.
+func (f *function) workersHavePaused() bool {
+	if f.ring.Active() > 0 {
+		return false
+	}
+	for _, ses := range f.ring.Members {
+		if ses.paused {
+			return true
+		}
+	}
+	return false
+}

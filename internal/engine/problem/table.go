@@ -75,6 +75,10 @@ const (
 	// commonCauses names what can fail tasks at a healthy worker.
 	commonCauses = "{{if .timed_out}}what the handler waits for, the timeout, and whether workers have too many slots" +
 		"{{else}}the handler, the services that it uses, and the payloads{{end}}"
+	// noWorker says why no worker takes the tasks of a function. bringWorker is the remedy, up to its last {{else}}.
+	noWorker    = "{{if .workers_paused}}the workers of {{.function}} have paused{{else}}no worker offers {{.function}}{{end}}"
+	bringWorker = "{{if .workers_paused}}see in their logs why their servers are not ready" +
+		"{{else if .server}}start a worker with --forward {{.server}}=URL{{else}}"
 	waiting = "; tasks that wait: {{.count}}, the oldest for {{.waited}}"
 )
 
@@ -309,8 +313,9 @@ var Table = []Row{
 	{
 		Kind: Unserved, Area: PoolsArea, Severity: Severe,
 		Message: "{{if .paused}}the function is paused{{else}}no worker offers the function{{end}}, so its calls are lost",
-		Text:    "{{if .paused}}{{.function}} is paused{{else}}no worker offers {{.function}}{{end}}, so its calls are lost",
-		Remedy:  "{{if .paused}}resume it{{else}}start a worker that offers it, or see why its workers have left or paused{{end}}",
+		Text:    "{{if .paused}}{{.function}} is paused{{else}}" + noWorker + "{{end}}, so its calls are lost",
+		Remedy: "{{if .paused}}resume it{{else}}" + bringWorker +
+			"start a worker that offers it, or see why its workers have left{{end}}{{end}}",
 		Command: func(f *Fact) []string {
 			if f.Detail("paused") == true {
 				return ofFunction("resume")(f)
@@ -336,16 +341,15 @@ var Table = []Row{
 		Message: "the HTTP servers of the function deny every request",
 		Text:    "{{.function}}: its servers have denied the last {{.count}} requests, the latest with status {{.status}}",
 		Remedy: "check the key that the servers expect. They never get a caller's token for the balancer, " +
-			"so give their own key to the workers that forward to them",
+			"so give their own key to their workers, with --forward-token-file",
 	},
 
 	// Queues.
 	{
 		Kind: NoWorker, Area: QueuesArea, Severity: Severe, Delay: 30 * time.Second,
 		Message: "tasks wait for a function that no worker offers",
-		Text:    "{{if .workers_paused}}the workers of {{.function}} have paused{{else}}no worker offers {{.function}}{{end}}" + waiting,
-		Remedy: "{{if .workers_paused}}see in their logs why their servers are not ready{{else}}" +
-			"start a worker with a handler for exactly this name, or cancel the tasks{{end}}",
+		Text:    noWorker + waiting,
+		Remedy:  bringWorker + "start a worker with a handler for exactly this name, or cancel the tasks{{end}}",
 	},
 	{
 		Kind: Oversized, Area: QueuesArea, Severity: Severe, Delay: 30 * time.Second,

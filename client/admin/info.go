@@ -171,7 +171,7 @@ func workerOf(w *pb.Worker) Worker {
 	to := Worker{
 		ID: w.GetWorkerId(), SessionID: w.GetSessionId(), Address: w.GetAddress(), Functions: w.GetFunctions(),
 		Slots: int(w.GetSlots()), FreeSlots: int(w.GetFreeSlots()), Labels: w.GetLabels(), Build: w.GetBuild(), Draining: w.GetDraining(),
-		Paused: w.GetPaused(),
+		Paused:     w.GetPaused(),
 		StuckSlots: int(w.GetStuckSlots()), IdleForStore: w.GetIdleForStore().AsDuration(), Node: w.GetNode(),
 		Connected: w.GetConnectedFor().AsDuration(), LastHeard: w.GetLastHeardAgo().AsDuration(), Done: w.GetTasksDone(),
 		MaxPayload: w.GetMaxPayloadBytes(),

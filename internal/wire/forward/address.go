@@ -141,14 +141,13 @@ func (h Head) checkLinks(p Public, dropped *Dropped) error {
 		var kept []string
 		for _, one := range link.FindAllStringSubmatch(value, -1) {
 			address, parameters := one[1], one[2]
-			isAllowed := p.allows(address)
 			switch {
-			case !isAllowed && mentions(parameters, pageRelations):
-				return &AddressError{Role: "continues its list at", Address: address}
-			case !isAllowed || mentions(parameters, loadRelations):
-				dropped.note("Link")
-			default:
+			case p.allows(address) && !mentions(parameters, loadRelations):
 				kept = append(kept, one[0])
+			case !p.allows(address) && mentions(parameters, pageRelations):
+				return &AddressError{Role: "continues its list at", Address: address}
+			default:
+				dropped.note("Link")
 			}
 		}
 		if len(kept) > 0 {
@@ -158,10 +157,13 @@ func (h Head) checkLinks(p Public, dropped *Dropped) error {
 	return nil
 }
 
+// plainTitle matches a title in which no parser can find another parameter.
+var plainTitle = regexp.MustCompile(`; *title="[^"\\=]*"`)
+
 // mentions reports whether the parameters of a link have one of these words. It does not look for rel, since parsers
 // differ in which of several they take.
 func mentions(parameters string, words []string) bool {
-	plain := strings.ToLower(strings.ReplaceAll(parameters, `\`, ""))
+	plain := strings.ToLower(strings.ReplaceAll(plainTitle.ReplaceAllString(parameters, ""), `\`, ""))
 	found := strings.FieldsFunc(plain, func(c rune) bool { return c != '-' && (c < 'a' || c > 'z') })
 	return slices.ContainsFunc(found, func(word string) bool { return slices.Contains(words, word) })
 }

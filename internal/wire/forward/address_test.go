@@ -57,7 +57,7 @@ func TestDecodeHead_OtherAddressOfTheBalancer_IsAnErrorIfTheCallerNeedsIt(t *tes
 }
 
 func TestDecodeHead_Links_KeepTheirParametersAndLoadNothing(t *testing.T) {
-	const first, last = `</http/llm/?a=1,2>; rel="next"; title="a, \"<b>\""`, `<https://other.test/>;rel=license`
+	const first, last = `</http/llm/?a=1,2>; rel="next"; title="a, \"<b>\""`, `<https://other.test/>;rel=next; title="manifest 2"`
 	got, err := decoded(200, "Link", first+`,</http/llm/a.js>; rel="alternate pre\load", `+last, "</http/llm/>; REL=Preconnect", "none")
 	if want := []string{first + ", " + last}; err != nil || !slices.Equal(got.Header["Link"], want) {
 		t.Errorf("got %q, %v; want %q", got.Header["Link"], err, want)

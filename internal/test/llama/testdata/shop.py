@@ -47,7 +47,8 @@ def events() -> StreamingResponse:
         for number in range(3):
             yield f"data: {number}\n\n"
 
-    return StreamingResponse(lines(), media_type="text/event-stream", headers={"RateLimit-Policy": "10;w=1"})
+    headers = {"RateLimit-Policy": "10;w=1"}
+    return StreamingResponse(lines(), media_type="text/event-stream", headers=headers)
 
 
 def behind_proxy(inner: ASGIApp) -> ASGIApp:
@@ -56,7 +57,8 @@ def behind_proxy(inner: ASGIApp) -> ASGIApp:
     async def outer(scope: Scope, receive: Receive, send: Send) -> None:
         headers = dict(scope.get("headers", []))
         if host := headers.get(b"x-forwarded-host"):
-            scope["headers"] = [(name, host if name == b"host" else value) for name, value in scope["headers"]]
+            others = [pair for pair in scope["headers"] if pair[0] != b"host"]
+            scope["headers"] = [(b"host", host), *others]
             scope["root_path"] = headers[b"x-forwarded-prefix"].decode()
             scope["path"] = scope["root_path"] + scope["path"]
         await inner(scope, receive, send)

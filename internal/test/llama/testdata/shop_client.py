@@ -5,7 +5,12 @@ import sys
 import httpx
 
 # The balancer sets these on each answer.
-OWN_HEADERS = {"cache-control", "content-security-policy", "x-content-type-options", "x-accel-buffering"}
+OWN_HEADERS = {
+    "cache-control",
+    "content-security-policy",
+    "x-content-type-options",
+    "x-accel-buffering",
+}
 # These differ between two answers, or two connections.
 VARYING_HEADERS = {"date", "connection", "transfer-encoding", "content-length"}
 
@@ -14,7 +19,8 @@ client = httpx.Client(follow_redirects=True, trust_env=False, timeout=60)
 
 
 def show(answer: httpx.Response) -> httpx.Response:
-    headers = sorted(item for item in answer.headers.multi_items() if item[0] not in OWN_HEADERS | VARYING_HEADERS)
+    ignored = OWN_HEADERS | VARYING_HEADERS
+    headers = sorted(item for item in answer.headers.multi_items() if item[0] not in ignored)
     print(f"{answer.status_code} {answer.url} {headers} {answer.text!r}".replace(base, "BASE"))
     return answer
 

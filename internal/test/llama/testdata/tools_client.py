@@ -1,4 +1,4 @@
-"""Use tools.py at the URL in the first argument with the MCP SDK's client, and print the results."""
+"""Use tools.py at the URL in the first argument with the MCP SDK's client, and print results."""
 
 import asyncio
 import sys

@@ -393,3 +393,22 @@ func hasUnknownFields(m proto.Message) bool {
 	b, err := proto.Marshal(clean)
 	return err != nil || o.Unmarshal(b, clean) != nil || !proto.Equal(m, clean)
 }
+
+func TestMarshal_WorkersFrame_SharesUnlessItHasSaves(t *testing.T) {
+	large := make([]byte, minShared)
+	item := &pb.OutputItem{Number: 1, Content: &pb.OutputItem_Data{Data: large}}
+	for m, want := range map[*pb.WorkRequest]bool{
+		{TaskResults: []*pb.TaskResult{{Result: large}}}:                    true,
+		{Output: []*pb.Output{{Token: 1, Items: []*pb.OutputItem{item}}}}:   true,
+		{Saves: []*pb.Save{{Steps: []*pb.Step{{Name: "a", Value: large}}}}}: false,
+	} {
+		data, err := Codec{Share: true}.Marshal(m)
+		got := new(pb.WorkRequest)
+		if err != nil || proto.Unmarshal(data.Materialize(), got) != nil || !proto.Equal(got, m) {
+			t.Fatalf("%.100v is encoded as %.100v, %v", m, got, err)
+		}
+		if shares := slices.ContainsFunc(data, func(b mem.Buffer) bool { return &b.ReadOnlyData()[0] == &large[0] }); shares != want {
+			t.Errorf("%.100v: shared: %t", m, shares)
+		}
+	}
+}

@@ -33,18 +33,22 @@ func (e *examination) problems(ctx context.Context) {
 		e.skip(poolsCheck, "%s", oneLine(status.Convert(err).Message()))
 		return
 	}
-	resp.Problems = slices.DeleteFunc(resp.Problems, func(p *pb.Problem) bool {
-		return p.GetNode() == resp.GetCoverage().GetNode() && e.healthHasShown(problem.Kind(p.GetKind()))
-	})
+	dropShown(resp, e.report.Findings)
 	for _, f := range problemFindings(resp, e.o.CommandFlags) {
 		e.found(f)
 	}
 }
 
-// healthHasShown reports whether the health checks, which need no right, have shown a problem of the balancer already.
-func (e *examination) healthHasShown(kind problem.Kind) bool {
+// dropShown removes the problems that the health checks, which need no right, have shown of this balancer already.
+func dropShown(resp *pb.ListProblemsResponse, earlier []Finding) {
 	isBad := func(f Finding) bool { return f.Check == string(problem.HealthArea) && f.Status != OK }
-	return (kind == problem.StoreFails || kind == problem.Stopping) && slices.ContainsFunc(e.report.Findings, isBad)
+	if !slices.ContainsFunc(earlier, isBad) {
+		return
+	}
+	resp.Problems = slices.DeleteFunc(resp.Problems, func(p *pb.Problem) bool {
+		kind := problem.Kind(p.GetKind())
+		return p.GetNode() == resp.GetCoverage().GetNode() && (kind == problem.StoreFails || kind == problem.Stopping)
+	})
 }
 
 // problemFindings returns at least one finding.

@@ -44,3 +44,15 @@ func TestProblemFindings_BalancersWereNotAsked_DoNotSayOK(t *testing.T) {
 	}}, nil)
 	found{&Report{Findings: all}}.want(t, "pools", Skip, "not checked at b, c, d")
 }
+
+func TestDropShown_HealthCheckHasFailed_KeepsTheProblemsOfOtherBalancers(t *testing.T) {
+	resp := &pb.ListProblemsResponse{Coverage: &pb.Coverage{Node: "a"}, Problems: []*pb.Problem{
+		{Kind: "store_fails", Node: "a"}, {Kind: "store_fails", Node: "b"}, {Kind: "starved", Node: "a"},
+	}}
+	if dropShown(resp, []Finding{{Check: "health", Status: OK}}); len(resp.Problems) != 3 {
+		t.Errorf("after a good check: %v", resp.Problems)
+	}
+	if dropShown(resp, []Finding{{Check: "health", Status: Warn}}); len(resp.Problems) != 2 || resp.Problems[0].Node != "b" {
+		t.Errorf("after a bad check: %v", resp.Problems)
+	}
+}

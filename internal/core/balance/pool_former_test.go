@@ -106,3 +106,12 @@ func TestDeadPool_EndlessNames_StayWithinTheirCountedBytes(t *testing.T) {
 		t.Errorf("%d functions are kept; they count as %d bytes, and take %d", n, counted, grown)
 	}
 }
+
+func TestDeadPool_NameHasLimitsAndNeverAWorker_IsATrouble(t *testing.T) {
+	d := newDesk(t, balance.Options{})
+	d.s.LimitFunction(d.now, "f", task.FunctionLimits{MaxRunning: 1})
+	d.submit(failFast)
+	if got := troublesOf(d.s, d.now); len(got) != 1 || got[0].kind != unserved {
+		t.Errorf("the troubles are %+v", got)
+	}
+}

@@ -345,6 +345,13 @@ func TestPools_FailingWorkersAndFunction_EndByADrainAndASuccess(t *testing.T) {
 	if got, want := kinds(), strings.Repeat("f:worker failing;", 3)+"g:function failing;"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
+	for _, paused := range []bool{true, false} { // a pause does not end a worker's record
+		d.s.Pauses.Set(d.now, d.s.FindSession("b"), paused)
+		want := map[bool]int{true: 2, false: 3}[paused]
+		if got, err := strings.Count(kinds(), "worker failing"), d.s.Check(); got != want || err != nil {
+			t.Errorf("with a pause of b: %v, %d workers are failing, %v", paused, got, err)
+		}
+	}
 	d.s.Drain(d.s.FindSession("b"))
 	d.s.Drain(d.s.FindSession("c"))
 	_, a := d.submit(func(t *task.Task) { t.Function = "g" })

@@ -166,3 +166,24 @@ func TestNext_LargeBatch_CountsAndNeedsPlentifulMemory(t *testing.T) {
 		t.Errorf("with full pipes, a batch has %d bytes", size)
 	}
 }
+
+func TestPipes_AllCallersReadWhileAWorkerWaits_NoneBreaks(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a := limitedAccount()
+		all := NewPipes(a)
+		pipes := fillUntilHeld(t, all)
+		a.Set(account.Tasks, testLimit) // so that reading does not end the wait
+		go all.AwaitRoom(t.Context())
+		for range 3 {
+			time.Sleep(HoldLimit * 2 / 3)
+			for _, p := range pipes {
+				p.Next(0)
+				p.Sent()
+			}
+		}
+		time.Sleep(time.Second)
+		if slices.ContainsFunc(pipes, isBroken) || !all.isFull() {
+			t.Errorf("a reader was cut, or the pipes have room: %v", !all.isFull())
+		}
+	})
+}

@@ -123,3 +123,16 @@ func TestLog_EndlessNewProblems_TakeTurnsWithinBoundedMemory(t *testing.T) {
 		}
 	})
 }
+
+func TestBoard_FactsDifferOnlyInTheirSubject_HaveTheirOwnAges(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var b Board
+		for _, subject := range []string{"a", "b"} {
+			time.Sleep(time.Second)
+			b.Fail(Fact{Kind: Adoption, Subject: subject}, subject, time.Minute)
+		}
+		if got, want := listed(&b), []string{"adoption  1s", "adoption  0s"}; !slices.Equal(got, want) {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	})
+}

@@ -398,9 +398,9 @@ func TestMarshal_WorkersFrame_SharesUnlessItHasSaves(t *testing.T) {
 	large := make([]byte, minShared)
 	item := &pb.OutputItem{Number: 1, Content: &pb.OutputItem_Data{Data: large}}
 	for m, want := range map[*pb.WorkRequest]bool{
-		{TaskResults: []*pb.TaskResult{{Result: large}}}:                    true,
-		{Output: []*pb.Output{{Token: 1, Items: []*pb.OutputItem{item}}}}:   true,
-		{Saves: []*pb.Save{{Steps: []*pb.Step{{Name: "a", Value: large}}}}}: false,
+		{TaskResults: []*pb.TaskResult{{Result: large}}}:                  true,
+		{Output: []*pb.Output{{Token: 1, Items: []*pb.OutputItem{item}}}}: true,
+		{Saves: []*pb.Save{{Journal: large}}}:                             false,
 	} {
 		data, err := Codec{Share: true}.Marshal(m)
 		got := new(pb.WorkRequest)

@@ -345,13 +345,6 @@ func TestPools_FailingWorkersAndFunction_EndByADrainAndASuccess(t *testing.T) {
 	if got, want := kinds(), strings.Repeat("f:worker failing;", 3)+"g:function failing;"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
-	for _, paused := range []bool{true, false} { // a pause does not end a worker's record
-		d.s.Pauses.Set(d.now, d.s.FindSession("b"), paused)
-		want := map[bool]int{true: 2, false: 3}[paused]
-		if got, err := strings.Count(kinds(), "worker failing"), d.s.Check(); got != want || err != nil {
-			t.Errorf("with a pause of b: %v, %d workers are failing, %v", paused, got, err)
-		}
-	}
 	d.s.Drain(d.s.FindSession("b"))
 	d.s.Drain(d.s.FindSession("c"))
 	_, a := d.submit(func(t *task.Task) { t.Function = "g" })
@@ -402,4 +395,20 @@ func liveHeap() int {
 	var stats runtime.MemStats
 	runtime.ReadMemStats(&stats)
 	return int(stats.HeapAlloc)
+}
+
+func TestPauses_FailingWorkerResumes_IsStillPassedOver(t *testing.T) {
+	d := newDesk(t, balance.Options{}, "a", "b", "c", "d")
+	d.serve(60, func(id string) (time.Duration, *task.Failure) {
+		if id == "b" {
+			return time.Millisecond, handlerError
+		}
+		return time.Millisecond, nil
+	})
+	for _, paused := range []bool{true, false} {
+		d.s.Pauses.Set(d.now, d.s.FindSession("b"), paused)
+		if got, err := troublesOf(d.s, d.now), d.s.Check(); (len(got) == 0) != paused || err != nil {
+			t.Errorf("with paused %v, the troubles are %+v, and the check says %v", paused, got, err)
+		}
+	}
 }

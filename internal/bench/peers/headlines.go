@@ -58,6 +58,6 @@ func streamsHeadline(r results) string {
 }
 
 func requestsHeadline(r results) string {
-	return fmt.Sprintf("Reparto forwards %s small requests a second to an HTTP server, and HAProxy %s.",
-		r.cell(forwardName, replyRate), r.cell(haproxyName, replyRate))
+	return fmt.Sprintf("Reparto forwards %s small requests a second to an HTTP server, or %s on kept connections; "+
+		"HAProxy forwards %s.", r.cell(forwardName, replyRate), r.cell(keptName, replyRate), r.cell(haproxyName, replyRate))
 }

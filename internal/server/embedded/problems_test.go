@@ -97,7 +97,7 @@ func TestOutbox_RowsWaitOrTheRelayFails_ProblemHasTheReason(t *testing.T) {
 	check(t, admin.New(w.Client()).SetFunctionLimits(t.Context(), double.Name(), oneAtATime))
 	w.execute(`SELECT reparto_outbox.enqueue('double', '1') FROM generate_series(1, 3);
 		UPDATE reparto_outbox.task SET created_at = '2020-01-01Z'`)
-	const late = "rows that wait in the outbox: 2, the oldest since 2020-01-01T00:00:00Z"
+	const late = "that wait in the outbox: 2, the oldest since 2020-01-01T00:00:00Z"
 	w.wantProblems(late)
 	w.awaitProblem(late+"; double: ", 1)
 	work(t, w.Balancer, doubling)

@@ -135,7 +135,7 @@ class Running(_message.Message):
     def __init__(self, task_id: _Optional[str] = ..., function: _Optional[str] = ..., attempt: _Optional[int] = ..., running_for: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ...) -> None: ...
 
 class Worker(_message.Message):
-    __slots__ = ["address", "build", "connected_for", "draining", "failing_functions", "free_slots", "functions", "held_slots", "labels", "last_heard_ago", "node", "running", "slots", "stuck_slots", "tasks_done", "tasks_failed", "worker_id"]
+    __slots__ = ["address", "build", "connected_for", "draining", "failing_functions", "free_slots", "functions", "held_slots", "labels", "last_heard_ago", "node", "paused", "running", "slots", "stuck_slots", "tasks_done", "tasks_failed", "worker_id"]
     class LabelsEntry(_message.Message):
         __slots__ = ["key", "value"]
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -154,6 +154,7 @@ class Worker(_message.Message):
     LABELS_FIELD_NUMBER: _ClassVar[int]
     LAST_HEARD_AGO_FIELD_NUMBER: _ClassVar[int]
     NODE_FIELD_NUMBER: _ClassVar[int]
+    PAUSED_FIELD_NUMBER: _ClassVar[int]
     RUNNING_FIELD_NUMBER: _ClassVar[int]
     SLOTS_FIELD_NUMBER: _ClassVar[int]
     STUCK_SLOTS_FIELD_NUMBER: _ClassVar[int]
@@ -171,10 +172,11 @@ class Worker(_message.Message):
     labels: _containers.ScalarMap[str, str]
     last_heard_ago: _duration_pb2.Duration
     node: str
+    paused: bool
     running: _containers.RepeatedCompositeFieldContainer[Running]
     slots: int
     stuck_slots: int
     tasks_done: int
     tasks_failed: int
     worker_id: str
-    def __init__(self, worker_id: _Optional[str] = ..., address: _Optional[str] = ..., functions: _Optional[_Iterable[str]] = ..., slots: _Optional[int] = ..., free_slots: _Optional[int] = ..., labels: _Optional[_Mapping[str, str]] = ..., build: _Optional[str] = ..., draining: bool = ..., connected_for: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., last_heard_ago: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., tasks_done: _Optional[int] = ..., running: _Optional[_Iterable[_Union[Running, _Mapping]]] = ..., stuck_slots: _Optional[int] = ..., tasks_failed: _Optional[int] = ..., failing_functions: _Optional[_Iterable[str]] = ..., held_slots: _Optional[int] = ..., node: _Optional[str] = ...) -> None: ...
+    def __init__(self, worker_id: _Optional[str] = ..., address: _Optional[str] = ..., functions: _Optional[_Iterable[str]] = ..., slots: _Optional[int] = ..., free_slots: _Optional[int] = ..., labels: _Optional[_Mapping[str, str]] = ..., build: _Optional[str] = ..., draining: bool = ..., connected_for: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., last_heard_ago: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., tasks_done: _Optional[int] = ..., running: _Optional[_Iterable[_Union[Running, _Mapping]]] = ..., stuck_slots: _Optional[int] = ..., tasks_failed: _Optional[int] = ..., failing_functions: _Optional[_Iterable[str]] = ..., held_slots: _Optional[int] = ..., node: _Optional[str] = ..., paused: bool = ...) -> None: ...

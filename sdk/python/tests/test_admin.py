@@ -131,4 +131,4 @@ async def test_worker_that_keeps_raising_beside_a_sound_one_is_failing(client, b
                 await client.submit("ocr", b"page")
         listed = await client.admin.workers()
     assert [(w.tasks_failed, w.failing_functions) for w in listed] == [(5, ("ocr",)), (0, ())]
-    assert listed[1].held_slots == 0
+    assert listed[1].held_slots == 0 and not listed[1].paused

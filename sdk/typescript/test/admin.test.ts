@@ -89,6 +89,6 @@ test("a worker whose handler keeps throwing beside a sound one is listed as fail
   for (let i = 0; i < 10; i++) await Promise.allSettled([c.submit("ocr", "page")]);
   expect(await new Admin(c).workers()).toMatchObject([
     { tasksFailed: 5, failingFunctions: ["ocr"] },
-    { tasksFailed: 0, failingFunctions: [], heldSlots: 0 },
+    { tasksFailed: 0, failingFunctions: [], heldSlots: 0, paused: false },
   ]);
 });

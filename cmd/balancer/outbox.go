@@ -8,8 +8,8 @@ import (
 	"github.com/spf13/pflag"
 
 	"reparto/internal/cli"
-	"reparto/internal/core/parse"
 	"reparto/internal/server"
+	"reparto/internal/text/parse"
 )
 
 // outboxFlag is the value of --outbox, which makes the balancer enqueue the tasks from the database's outbox table. The

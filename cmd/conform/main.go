@@ -15,7 +15,7 @@ import (
 	"reparto/internal/cli"
 	"reparto/internal/cli/conformance"
 	"reparto/internal/cli/conformance/godriver"
-	"reparto/internal/host/textfile"
+	"reparto/internal/text/textfile"
 )
 
 func main() { os.Exit(cli.Main(run)) }

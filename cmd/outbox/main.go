@@ -19,7 +19,7 @@ import (
 	"reparto/internal/border/textport/classiclog"
 	"reparto/internal/cli"
 	"reparto/internal/host/listen"
-	"reparto/internal/host/redact"
+	"reparto/internal/text/redact"
 )
 
 func main() { os.Exit(cli.Main(run)) }

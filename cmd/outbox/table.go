@@ -19,8 +19,8 @@ import (
 	"reparto/internal/border/outbox"
 	"reparto/internal/cli"
 	"reparto/internal/host/location"
-	"reparto/internal/host/visible"
 	"reparto/internal/store/postgres/pgdial"
+	"reparto/internal/text/visible"
 )
 
 const connectTimeout = 15 * time.Second

@@ -13,8 +13,8 @@ import (
 	"unicode/utf8"
 
 	"reparto/client"
-	"reparto/internal/core/shell"
 	"reparto/internal/test/testkit"
+	"reparto/internal/text/shell"
 	"reparto/repartotest"
 )
 

@@ -17,8 +17,8 @@ import (
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/api"
 	"reparto/internal/cli"
-	"reparto/internal/core/shell"
 	"reparto/internal/test/testkit"
+	"reparto/internal/text/shell"
 )
 
 func TestWorker_NoExec_OffersBuiltInFunctions(t *testing.T) {

@@ -18,8 +18,8 @@ import (
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/api/detect"
 	"reparto/internal/api/survey"
-	"reparto/internal/core/shell"
 	"reparto/internal/engine/problem"
+	"reparto/internal/text/shell"
 )
 
 // openMonitor creates the detectors of problems. They read a dispatcher's own state, which a Backend need not have.

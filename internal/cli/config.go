@@ -14,8 +14,8 @@ import (
 	"github.com/spf13/pflag"
 	"go.yaml.in/yaml/v3"
 
-	"reparto/internal/core/parse"
 	"reparto/internal/host/yamlfile"
+	"reparto/internal/text/parse"
 )
 
 // Config implements the flags --config and --print-config. The file is YAML, and its

@@ -10,7 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"reparto/internal/core/parse"
+	"reparto/internal/text/parse"
 )
 
 func TestParseDuration_Units_AddUp(t *testing.T) {

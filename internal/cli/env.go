@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"reparto/internal/core/parse"
+	"reparto/internal/text/parse"
 )
 
 // envName returns the environment variable for a flag: REPARTO_DRAIN_TIMEOUT for

@@ -11,9 +11,9 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"reparto/internal/core/parse"
 	"reparto/internal/host/flagunit"
 	"reparto/internal/host/location"
+	"reparto/internal/text/parse"
 )
 
 // reading converts what a user has typed to what a flag of pflag reads.

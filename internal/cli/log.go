@@ -10,7 +10,7 @@ import (
 
 	"reparto/internal/border/textport/classiclog"
 	"reparto/internal/host/flagunit"
-	"reparto/internal/host/visible"
+	"reparto/internal/text/visible"
 )
 
 // Log implements the flags --log and --log-level, and --log-rate if AddRateFlag was

@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"reparto/internal/core/parse"
+	"reparto/internal/text/parse"
 )
 
 // takesOneValue is the annotation that OneValue sets.

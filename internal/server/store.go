@@ -11,9 +11,9 @@ import (
 
 	"reparto/internal/core/task"
 	"reparto/internal/engine/dispatch"
-	"reparto/internal/host/redact"
 	"reparto/internal/store/memory"
 	"reparto/internal/store/postgres/pgdial"
+	"reparto/internal/text/redact"
 )
 
 // ErrStore means that the store cannot be opened, although its name is valid.

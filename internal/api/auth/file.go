@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"reparto/internal/host/smallfile"
-	"reparto/internal/host/textfile"
+	"reparto/internal/text/textfile"
 )
 
 // maxFile is the maximum size of a file, in bytes.

@@ -9,8 +9,8 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"reparto/internal/core/parse"
 	"reparto/internal/host/yamlfile"
+	"reparto/internal/text/parse"
 )
 
 // node is a value in a YAML file together with its path, for errors. Its methods reject

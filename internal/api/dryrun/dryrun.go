@@ -13,8 +13,8 @@ import (
 	"net/url"
 	"strings"
 
-	"reparto/internal/core/parse"
-	"reparto/internal/host/textfile"
+	"reparto/internal/text/parse"
+	"reparto/internal/text/textfile"
 )
 
 var spellings = []string{"dry", "dry_run", "is_dry_run", "x_dry_run", "validate_only"}

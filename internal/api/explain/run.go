@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	pb "reparto/gen/reparto/v1"
-	"reparto/internal/core/shell"
 	"reparto/internal/core/task"
+	"reparto/internal/text/shell"
 )
 
 func explainSuspension(r *task.Record) string {

@@ -6,9 +6,9 @@ import (
 	"time"
 
 	pb "reparto/gen/reparto/v1"
-	"reparto/internal/core/shell"
 	"reparto/internal/core/task"
 	"reparto/internal/engine/dispatch"
+	"reparto/internal/text/shell"
 	"reparto/internal/wire/remedy"
 )
 

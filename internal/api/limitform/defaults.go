@@ -6,8 +6,8 @@ import (
 	"strings"
 	"time"
 
-	"reparto/internal/core/parse"
 	"reparto/internal/core/task"
+	"reparto/internal/text/parse"
 )
 
 // DefaultPrefix begins the names of the Fields that are defaults for tasks, and no limits.

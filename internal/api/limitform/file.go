@@ -9,9 +9,9 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"reparto/internal/core/parse"
 	"reparto/internal/core/task"
 	"reparto/internal/host/yamlfile"
+	"reparto/internal/text/parse"
 )
 
 // ParseFile returns the valid limits in a YAML file, by function:

@@ -9,8 +9,8 @@ import (
 	"strconv"
 	"strings"
 
-	"reparto/internal/core/parse"
 	"reparto/internal/core/task"
+	"reparto/internal/text/parse"
 )
 
 // ErrNoSuchRate refuses a burst for a pattern that has no rate. It is the only error of Field.Set

@@ -17,8 +17,8 @@ import (
 	"strings"
 	"time"
 
-	"reparto/internal/core/parse"
 	"reparto/internal/core/task"
+	"reparto/internal/text/parse"
 	"reparto/internal/wire/method"
 )
 

@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	pb "reparto/gen/reparto/v1"
-	"reparto/internal/core/parse"
+	"reparto/internal/text/parse"
 )
 
 func (t *Task) after() *pb.After {

@@ -13,7 +13,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	pb "reparto/gen/reparto/v1"
-	"reparto/internal/core/parse"
+	"reparto/internal/text/parse"
 )
 
 // Prefix begins the name of each header. gRPC has it in lower case.

@@ -8,7 +8,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"reparto/internal/core/parse"
+	"reparto/internal/text/parse"
 )
 
 // SetInt sets a field to a whole number.

@@ -10,7 +10,7 @@ import (
 	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/api/auth"
-	"reparto/internal/core/parse"
+	"reparto/internal/text/parse"
 	"reparto/internal/wire/runs"
 )
 

@@ -15,7 +15,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	pb "reparto/gen/reparto/v1"
-	"reparto/internal/core/parse"
+	"reparto/internal/text/parse"
 )
 
 // filter has the fields of the form above the list of tasks. It is the query of the page's

@@ -13,8 +13,8 @@ import (
 	"google.golang.org/grpc/status"
 
 	pb "reparto/gen/reparto/v1"
-	"reparto/internal/core/shell"
 	"reparto/internal/engine/problem"
+	"reparto/internal/text/shell"
 )
 
 // maxOfAKind is how many problems of one kind a page shows, so that no kind hides the others.

@@ -13,7 +13,7 @@ import (
 
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/border/console/session"
-	"reparto/internal/host/textfile"
+	"reparto/internal/text/textfile"
 )
 
 // connect returns a connection with the token of a request's session, if it has one. Each call checks

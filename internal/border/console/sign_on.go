@@ -3,7 +3,7 @@ package console
 import (
 	"net/http"
 
-	"reparto/internal/core/parse"
+	"reparto/internal/text/parse"
 )
 
 // bySignOn reports whether a request has the headers that oauth2-proxy adds. It decides texts and links, no rights.

@@ -10,7 +10,7 @@ import (
 
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/api/auth"
-	"reparto/internal/core/parse"
+	"reparto/internal/text/parse"
 	"reparto/internal/wire/runs"
 )
 

@@ -14,7 +14,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	pb "reparto/gen/reparto/v1"
-	"reparto/internal/core/parse"
+	"reparto/internal/text/parse"
 )
 
 // maxTail is how many bytes of a task's log, and of its data, a page shows.

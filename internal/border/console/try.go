@@ -9,8 +9,8 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	pb "reparto/gen/reparto/v1"
-	"reparto/internal/core/parse"
 	"reparto/internal/core/task"
+	"reparto/internal/text/parse"
 	"reparto/internal/wire/jsonstring"
 )
 

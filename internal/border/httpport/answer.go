@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	pb "reparto/gen/reparto/v1"
-	"reparto/internal/core/parse"
+	"reparto/internal/text/parse"
 )
 
 // answerNames refuses other words for a failure: to ignore one would turn a rejection into a success.

@@ -8,9 +8,9 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"reparto/internal/api"
-	"reparto/internal/core/parse"
-	"reparto/internal/host/textfile"
-	"reparto/internal/host/visible"
+	"reparto/internal/text/parse"
+	"reparto/internal/text/textfile"
+	"reparto/internal/text/visible"
 	"reparto/internal/wire/entries"
 )
 

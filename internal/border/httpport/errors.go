@@ -15,7 +15,7 @@ import (
 
 	"reparto/gen/reason"
 	"reparto/internal/api"
-	"reparto/internal/host/visible"
+	"reparto/internal/text/visible"
 )
 
 // toConnect converts an error of the api with its details. Retry-After repeats the delay

@@ -13,8 +13,8 @@ import (
 	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/api"
-	"reparto/internal/core/parse"
-	"reparto/internal/host/visible"
+	"reparto/internal/text/parse"
+	"reparto/internal/text/visible"
 )
 
 // lastEvent is the ID of the event after which no other comes. A browser connects again

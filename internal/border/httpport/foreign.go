@@ -10,7 +10,7 @@ import (
 	"sync"
 
 	"reparto/internal/api"
-	"reparto/internal/core/parse"
+	"reparto/internal/text/parse"
 )
 
 // resembles reports whether an unknown query parameter was probably meant as one of ours.

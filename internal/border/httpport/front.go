@@ -21,7 +21,7 @@ import (
 	"reparto/internal/api"
 	"reparto/internal/api/admission"
 	"reparto/internal/api/auth"
-	"reparto/internal/host/textfile"
+	"reparto/internal/text/textfile"
 )
 
 // Front runs calls of the contract within the process, each on behalf of a Caller. Its

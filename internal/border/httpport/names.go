@@ -13,7 +13,7 @@ import (
 
 	"reparto/gen/reason"
 	"reparto/internal/api"
-	"reparto/internal/core/parse"
+	"reparto/internal/text/parse"
 )
 
 // headerPrefix begins the names of the headers that a route must know.

@@ -11,7 +11,7 @@ import (
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/api"
 	"reparto/internal/api/taskheader"
-	"reparto/internal/core/parse"
+	"reparto/internal/text/parse"
 )
 
 // option is a header or a query parameter that sets a field of a T.

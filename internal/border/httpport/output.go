@@ -10,7 +10,7 @@ import (
 	"unicode/utf8"
 
 	pb "reparto/gen/reparto/v1"
-	"reparto/internal/core/parse"
+	"reparto/internal/text/parse"
 )
 
 // outputParameters are the query parameters of sendOutput.

@@ -5,7 +5,7 @@ import (
 
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/api/taskheader"
-	"reparto/internal/core/parse"
+	"reparto/internal/text/parse"
 )
 
 var newTimeParameters = []option[pb.RescheduleTaskRequest]{

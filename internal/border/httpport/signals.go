@@ -6,7 +6,7 @@ import (
 
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/api"
-	"reparto/internal/core/parse"
+	"reparto/internal/text/parse"
 )
 
 // signalNames refuses the ID of a signal in the query: to ignore it would let a repeat send the signal twice.

@@ -7,7 +7,7 @@ import (
 	"unicode/utf8"
 
 	pb "reparto/gen/reparto/v1"
-	"reparto/internal/host/visible"
+	"reparto/internal/text/visible"
 )
 
 // streamCall serves the RPC StreamCall, for a context from addHandler.

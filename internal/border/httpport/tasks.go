@@ -18,7 +18,7 @@ import (
 	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/api"
-	"reparto/internal/core/parse"
+	"reparto/internal/text/parse"
 )
 
 // route is a route for clients without a library, such as curl.

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"reparto/internal/core/parse"
+	"reparto/internal/text/parse"
 )
 
 // verdict is what a query parameter says about the outcome of a task. Its negative is its opposite.

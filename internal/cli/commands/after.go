@@ -11,8 +11,8 @@ import (
 
 	"reparto/client"
 	"reparto/internal/cli/display"
-	"reparto/internal/core/parse"
-	"reparto/internal/host/textfile"
+	"reparto/internal/text/parse"
+	"reparto/internal/text/textfile"
 )
 
 // maxAfterFile is more than 10,000 of the longest IDs need, in bytes.

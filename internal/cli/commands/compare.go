@@ -22,7 +22,7 @@ import (
 	"reparto/internal/cli/compare"
 	"reparto/internal/cli/display"
 	"reparto/internal/core/task"
-	"reparto/internal/host/visible"
+	"reparto/internal/text/visible"
 )
 
 const compareLong = `compare shows whether a new worker answers as the old ones did. It submits the

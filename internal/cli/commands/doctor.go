@@ -15,8 +15,8 @@ import (
 	"reparto/internal/cli/doctor"
 	"reparto/internal/cli/storetools"
 	"reparto/internal/host/flagunit"
-	"reparto/internal/host/redact"
-	"reparto/internal/host/visible"
+	"reparto/internal/text/redact"
+	"reparto/internal/text/visible"
 )
 
 // doctorFlags are the command's flags, with those for the balancer.

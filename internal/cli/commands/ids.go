@@ -15,7 +15,7 @@ import (
 	"reparto/internal/cli"
 	"reparto/internal/cli/display"
 	"reparto/internal/core/task"
-	"reparto/internal/host/textfile"
+	"reparto/internal/text/textfile"
 )
 
 const idsFromStdin = `With - as the only ID, the ids are read from standard input, one per line, as

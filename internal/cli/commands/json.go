@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"reparto/internal/host/visible"
+	"reparto/internal/text/visible"
 )
 
 // json prints a value on one line, with the API's field names from the json tags. Zero

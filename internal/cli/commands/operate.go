@@ -15,7 +15,7 @@ import (
 	"reparto/internal/cli"
 	"reparto/internal/cli/dashboard"
 	"reparto/internal/cli/display"
-	"reparto/internal/core/parse"
+	"reparto/internal/text/parse"
 )
 
 func newWorkers() *cobra.Command {

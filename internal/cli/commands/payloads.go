@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"io"
 
-	"reparto/internal/host/textfile"
+	"reparto/internal/text/textfile"
 )
 
 // maxLine is the longest accepted line of standard input, without its line feed. The

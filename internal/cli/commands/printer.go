@@ -18,7 +18,7 @@ import (
 	"reparto/gen/reason"
 	"reparto/internal/cli"
 	"reparto/internal/cli/display"
-	"reparto/internal/host/visible"
+	"reparto/internal/text/visible"
 )
 
 // maxSummary is how many results the summary of --log classic lists.

@@ -10,7 +10,7 @@ import (
 	"reparto/client"
 	"reparto/internal/cli"
 	"reparto/internal/cli/display"
-	"reparto/internal/core/shell"
+	"reparto/internal/text/shell"
 )
 
 // maxContinued is how many IDs the command that continues a retry may have. More go into a file.

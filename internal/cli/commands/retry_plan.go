@@ -7,7 +7,7 @@ import (
 
 	"reparto/client"
 	"reparto/internal/cli/display"
-	"reparto/internal/core/shell"
+	"reparto/internal/text/shell"
 )
 
 // printPlan prints the result of a dry run.

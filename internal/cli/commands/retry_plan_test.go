@@ -10,8 +10,8 @@ import (
 
 	"reparto/internal/cli"
 	"reparto/internal/cli/display"
-	"reparto/internal/core/shell"
 	"reparto/internal/test/testkit"
+	"reparto/internal/text/shell"
 	"reparto/worker"
 )
 

@@ -12,8 +12,8 @@ import (
 	"reparto/client/schedules"
 	"reparto/internal/cli"
 	"reparto/internal/cli/display"
-	"reparto/internal/core/parse"
 	"reparto/internal/host/smallfile"
+	"reparto/internal/text/parse"
 )
 
 const schedulePutLong = `put creates a schedule, or replaces its whole definition: flags that are left

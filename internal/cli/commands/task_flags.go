@@ -11,7 +11,7 @@ import (
 	"reparto/client/schedules"
 	"reparto/internal/cli"
 	"reparto/internal/cli/display"
-	"reparto/internal/core/parse"
+	"reparto/internal/text/parse"
 )
 
 // taskFlags are the flags that describe a task, for submit, enqueue, run and schedule put.

@@ -10,7 +10,7 @@ import (
 
 	"reparto/internal/api/auth"
 	"reparto/internal/cli"
-	"reparto/internal/host/visible"
+	"reparto/internal/text/visible"
 )
 
 func newToken() *cobra.Command {

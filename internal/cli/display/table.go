@@ -6,7 +6,7 @@ import (
 
 	"github.com/charmbracelet/x/ansi"
 
-	"reparto/internal/core/shell"
+	"reparto/internal/text/shell"
 )
 
 // Column describes a column of a table.

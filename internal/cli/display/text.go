@@ -8,7 +8,7 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"reparto/internal/core/shell"
+	"reparto/internal/text/shell"
 )
 
 // Clean makes untrusted text safe for a terminal: it escapes non-printing characters as

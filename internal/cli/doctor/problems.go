@@ -9,8 +9,8 @@ import (
 	"google.golang.org/grpc/status"
 
 	pb "reparto/gen/reparto/v1"
-	"reparto/internal/core/shell"
 	"reparto/internal/engine/problem"
+	"reparto/internal/text/shell"
 )
 
 const (

@@ -19,7 +19,7 @@ import (
 	"testing"
 	"time"
 
-	quoting "reparto/internal/core/shell"
+	quoting "reparto/internal/text/shell"
 	"reparto/worker"
 )
 

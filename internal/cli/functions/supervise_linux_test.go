@@ -14,8 +14,8 @@ import (
 	"testing"
 	"time"
 
-	quoting "reparto/internal/core/shell"
 	"reparto/internal/test/testkit"
+	quoting "reparto/internal/text/shell"
 	"reparto/worker"
 )
 

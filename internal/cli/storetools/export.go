@@ -14,9 +14,9 @@ import (
 	"reparto/internal/cli"
 	"reparto/internal/cli/display"
 	"reparto/internal/host/location"
-	"reparto/internal/host/redact"
 	"reparto/internal/store/archive"
 	"reparto/internal/store/file"
+	"reparto/internal/text/redact"
 )
 
 const exportLong = `export writes a store to standard output: all tasks, and which functions are

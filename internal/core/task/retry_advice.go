@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"reparto/gen/reason"
-	"reparto/internal/core/shell"
+	"reparto/internal/text/shell"
 )
 
 // This file writes the retry commands that errors and explanations advise. Each command is followed by what it would

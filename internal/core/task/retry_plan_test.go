@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"reparto/internal/core/shell"
+	"reparto/internal/text/shell"
 )
 
 // longHistory returns a failed workflow with the given number of saved entries: one compensating task, and then steps.

@@ -18,7 +18,7 @@ import (
 	"strings"
 	"time"
 
-	"reparto/internal/core/shell"
+	"reparto/internal/text/shell"
 )
 
 // Fact is one thing that is wrong, as a detector reports it.

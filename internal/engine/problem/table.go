@@ -3,8 +3,8 @@ package problem
 import (
 	"time"
 
-	"reparto/internal/core/shell"
 	"reparto/internal/core/task"
+	"reparto/internal/text/shell"
 	"reparto/internal/wire/remedy"
 )
 

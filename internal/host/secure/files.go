@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"reparto/internal/host/smallfile"
-	"reparto/internal/host/textfile"
+	"reparto/internal/text/textfile"
 )
 
 // files are PEM files that are read again when they change. If a changed file can't be

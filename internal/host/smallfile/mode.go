@@ -39,7 +39,7 @@ func check(log *slog.Logger, name string, forbidden fs.FileMode, problem, comman
 
 var plainWord = regexp.MustCompile(`^[\w@%+=:,./-]+$`)
 
-// shellWord quotes a path for a POSIX shell, if it needs that. This room may not import internal/core/shell.
+// shellWord quotes a path for a POSIX shell, if it needs that. This room may not import internal/text/shell.
 func shellWord(path string) string {
 	if plainWord.MatchString(path) {
 		return path

@@ -14,7 +14,7 @@ import (
 	"io/fs"
 	"os"
 
-	"reparto/internal/host/textfile"
+	"reparto/internal/text/textfile"
 )
 
 // MaxSize is the maximum size of a file, in bytes.

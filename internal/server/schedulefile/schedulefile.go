@@ -21,8 +21,8 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	pb "reparto/gen/reparto/v1"
-	"reparto/internal/core/parse"
 	"reparto/internal/host/yamlfile"
+	"reparto/internal/text/parse"
 	"reparto/internal/wire/convert"
 )
 

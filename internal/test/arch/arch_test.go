@@ -15,7 +15,7 @@ import (
 
 // floors are the rooms, from the bottom up. A room imports only rooms on lower floors.
 var floors = [][]string{
-	{"gen"},
+	{"gen", "internal/text"},
 	{"internal/core", "internal/wire", "internal/blob", "internal/host"},
 	{"internal/engine", "internal/store", "client", "worker"},
 	{"internal/api", "worker/typed"},

@@ -9,7 +9,7 @@ import (
 	"regexp"
 	"strings"
 
-	"reparto/internal/core/parse"
+	"reparto/internal/text/parse"
 )
 
 // command is a program or a subcommand, as its help describes it.

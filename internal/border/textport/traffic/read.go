@@ -19,7 +19,7 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"reparto/internal/host/textfile"
+	"reparto/internal/text/textfile"
 )
 
 // maxLine is the length of the longest line, in bytes. A larger task is not recorded.

@@ -26,7 +26,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"reparto/internal/engine/link"
-	"reparto/internal/host/redact"
+	"reparto/internal/text/redact"
 )
 
 // Options configure a Transport.

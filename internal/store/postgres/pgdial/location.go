@@ -12,7 +12,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
 
-	"reparto/internal/host/redact"
+	"reparto/internal/text/redact"
 )
 
 const escapeAdvice = "write special characters as %XX, such as %40 for @, %2F for / and %26 for &"

@@ -30,6 +30,9 @@ type Filter struct {
 	IDPrefix string
 	// From and Before limit when the task was enqueued: at or after From, before Before.
 	From, Before time.Time
+	// ChangedBefore selects the tasks that have been in their present state since before this time. Give a bulk
+	// call the time of its dry run, and it leaves out the tasks that have entered the state since.
+	ChangedBefore time.Time
 	// After selects the dependents of the task with this ID.
 	After string
 	// Waiting selects the tasks that wait for dependencies, children or an answer.
@@ -57,6 +60,9 @@ func (f *Filter) wire() (*pb.TaskFilter, error) {
 	}
 	if !f.Before.IsZero() {
 		to.EnqueuedBefore = timestamppb.New(f.Before)
+	}
+	if !f.ChangedBefore.IsZero() {
+		to.ChangedBefore = timestamppb.New(f.ChangedBefore)
 	}
 	return to, nil
 }

@@ -109,13 +109,14 @@ func TestTaskFilter_Invalid_IsRefused(t *testing.T) {
 		{"filter", &pb.TaskFilter{IdPrefix: "a/b"}},
 		{"filter", &pb.TaskFilter{EnqueuedFrom: &timestamppb.Timestamp{Nanos: -1}}},
 		{"filter", &pb.TaskFilter{EnqueuedBefore: &timestamppb.Timestamp{Nanos: -1}}},
+		{"filter", &pb.TaskFilter{ChangedBefore: &timestamppb.Timestamp{Nanos: -1}}},
 	} {
 		_, err := h.tasks.ListTasks(h.ctx, &pb.ListTasksRequest{Filter: c.f})
 		wants(t, err, invalidField(c.field))
 	}
 	_, err := h.tasks.ListTasks(h.ctx, &pb.ListTasksRequest{Function: "a", Filter: &pb.TaskFilter{Function: "b"}})
 	wants(t, err, invalidField("function"))
-	for _, f := range []*pb.TaskFilter{nil, {}} {
+	for _, f := range []*pb.TaskFilter{nil, {}, {ChangedBefore: timestamppb.New(time.Time{})}} {
 		_, err := h.tasks.CancelTasks(h.ctx, &pb.CancelTasksRequest{Filter: f, DryRun: true})
 		wants(t, err, invalidField("filter"))
 		_, err = h.tasks.DeleteTasks(h.ctx, &pb.DeleteTasksRequest{Filter: f})

@@ -59,6 +59,9 @@ func changeable(ctx context.Context, f *pb.TaskFilter) (task.Query, error) {
 	if f.GetEnqueuedBefore().AsTime().IsZero() { // a query takes Go's zero time for no limit
 		return task.Query{}, Invalid("filter", "has the year 1 as enqueued_before; give a time, or leave it out")
 	}
+	if f.GetChangedBefore().AsTime().IsZero() {
+		return task.Query{}, Invalid("filter", "has the year 1 as changed_before; give a time, or leave it out")
+	}
 	return owned(ctx, f, admission.From(ctx).MayChange("") == nil)
 }
 
@@ -118,6 +121,9 @@ func filterFromWire(f *pb.TaskFilter) (q task.Query, err error) {
 		}
 	}
 	if q.EnqueuedFrom, err = timeFromWire(f.GetEnqueuedFrom()); err != nil {
+		return q, err
+	}
+	if q.ChangedBefore, err = timeFromWire(f.GetChangedBefore()); err != nil {
 		return q, err
 	}
 	q.EnqueuedBefore, err = timeFromWire(f.GetEnqueuedBefore())

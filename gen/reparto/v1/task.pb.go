@@ -4023,7 +4023,14 @@ type TaskFilter struct {
 	// Only tasks that have no parent.
 	NoParent bool `protobuf:"varint,15,opt,name=no_parent,json=noParent,proto3" json:"no_parent,omitempty"`
 	// Only manual tasks.
-	Manual        bool `protobuf:"varint,16,opt,name=manual,proto3" json:"manual,omitempty"`
+	Manual bool `protobuf:"varint,16,opt,name=manual,proto3" json:"manual,omitempty"`
+	// Tasks that have been in their present state since before this time. Give a bulk action the time at which
+	// its tasks were counted, and it leaves out those that have entered the state since.
+	//
+	// A finished task counts from its `finish_time`, a running one from the start of its attempt, and a queued one
+	// from the moment at which it became due. A scheduled one counts from the end of its last attempt, or from its
+	// `enqueue_time` if it has had none, also after a retry by hand.
+	ChangedBefore *timestamppb.Timestamp `protobuf:"bytes,17,opt,name=changed_before,json=changedBefore,proto3" json:"changed_before,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4168,6 +4175,13 @@ func (x *TaskFilter) GetManual() bool {
 		return x.Manual
 	}
 	return false
+}
+
+func (x *TaskFilter) GetChangedBefore() *timestamppb.Timestamp {
+	if x != nil {
+		return x.ChangedBefore
+	}
+	return nil
 }
 
 type ListTasksResponse struct {
@@ -7445,7 +7459,7 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"page_token\x18\x04 \x01(\tR\tpageToken\x12.\n" +
 	"\x06filter\x18\x05 \x01(\v2\x16.reparto.v1.TaskFilterR\x06filter\x12+\n" +
 	"\x05order\x18\x06 \x01(\x0e2\x15.reparto.v1.TaskOrderR\x05order\x12\x1a\n" +
-	"\bpreviews\x18\a \x01(\bR\bpreviews\"\xf5\x04\n" +
+	"\bpreviews\x18\a \x01(\bR\bpreviews\"\xb8\x05\n" +
 	"\n" +
 	"TaskFilter\x12+\n" +
 	"\x05state\x18\x01 \x01(\x0e2\x15.reparto.v1.TaskStateR\x05state\x12\x1a\n" +
@@ -7465,7 +7479,8 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\x05after\x18\r \x01(\tR\x05after\x12\x1b\n" +
 	"\tparent_id\x18\x0e \x01(\tR\bparentId\x12\x1b\n" +
 	"\tno_parent\x18\x0f \x01(\bR\bnoParent\x12\x16\n" +
-	"\x06manual\x18\x10 \x01(\bR\x06manual\x1a;\n" +
+	"\x06manual\x18\x10 \x01(\bR\x06manual\x12A\n" +
+	"\x0echanged_before\x18\x11 \x01(\v2\x1a.google.protobuf.TimestampR\rchangedBefore\x1a;\n" +
 	"\rMetadataEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"c\n" +
@@ -7984,99 +7999,100 @@ var file_reparto_v1_task_proto_depIdxs = []int32{
 	90,  // 85: reparto.v1.TaskFilter.enqueued_from:type_name -> google.protobuf.Timestamp
 	90,  // 86: reparto.v1.TaskFilter.enqueued_before:type_name -> google.protobuf.Timestamp
 	87,  // 87: reparto.v1.TaskFilter.metadata:type_name -> reparto.v1.TaskFilter.MetadataEntry
-	29,  // 88: reparto.v1.ListTasksResponse.tasks:type_name -> reparto.v1.Task
-	29,  // 89: reparto.v1.CancelTaskResponse.task:type_name -> reparto.v1.Task
-	10,  // 90: reparto.v1.AnswerTaskRequest.failure:type_name -> reparto.v1.Failure
-	29,  // 91: reparto.v1.AnswerTaskResponse.task:type_name -> reparto.v1.Task
-	29,  // 92: reparto.v1.RetryTaskResponse.task:type_name -> reparto.v1.Task
-	54,  // 93: reparto.v1.RetryTaskResponse.dependents:type_name -> reparto.v1.RetriedDependents
-	53,  // 94: reparto.v1.RetryTaskResponse.plan:type_name -> reparto.v1.RetryPlan
-	49,  // 95: reparto.v1.RepairTaskRequest.retry:type_name -> reparto.v1.RetryTaskRequest
-	50,  // 96: reparto.v1.RepairTaskResponse.retry:type_name -> reparto.v1.RetryTaskResponse
-	90,  // 97: reparto.v1.RescheduleTaskRequest.run_at:type_name -> google.protobuf.Timestamp
-	88,  // 98: reparto.v1.RescheduleTaskRequest.delay:type_name -> google.protobuf.Duration
-	88,  // 99: reparto.v1.RescheduleTaskRequest.time_to_live:type_name -> google.protobuf.Duration
-	29,  // 100: reparto.v1.RescheduleTaskResponse.task:type_name -> reparto.v1.Task
-	41,  // 101: reparto.v1.RescheduleTasksRequest.filter:type_name -> reparto.v1.TaskFilter
-	90,  // 102: reparto.v1.RescheduleTasksRequest.run_at:type_name -> google.protobuf.Timestamp
-	88,  // 103: reparto.v1.RescheduleTasksRequest.delay:type_name -> google.protobuf.Duration
-	88,  // 104: reparto.v1.RescheduleTasksRequest.time_to_live:type_name -> google.protobuf.Duration
-	41,  // 105: reparto.v1.CancelTasksRequest.filter:type_name -> reparto.v1.TaskFilter
-	41,  // 106: reparto.v1.RetryTasksRequest.filter:type_name -> reparto.v1.TaskFilter
-	54,  // 107: reparto.v1.RetryTasksResponse.dependents:type_name -> reparto.v1.RetriedDependents
-	41,  // 108: reparto.v1.DeleteTasksRequest.filter:type_name -> reparto.v1.TaskFilter
-	41,  // 109: reparto.v1.ListFailureReasonsRequest.filter:type_name -> reparto.v1.TaskFilter
-	69,  // 110: reparto.v1.ListFailureReasonsResponse.reasons:type_name -> reparto.v1.FailureReason
-	90,  // 111: reparto.v1.FailureReason.last_time:type_name -> google.protobuf.Timestamp
-	0,   // 112: reparto.v1.ExplainTaskResponse.state:type_name -> reparto.v1.TaskState
-	90,  // 113: reparto.v1.ExplainTaskResponse.run_at:type_name -> google.protobuf.Timestamp
-	88,  // 114: reparto.v1.ExplainTaskResponse.running_for:type_name -> google.protobuf.Duration
-	88,  // 115: reparto.v1.ExplainTaskResponse.last_heard_ago:type_name -> google.protobuf.Duration
-	90,  // 116: reparto.v1.ExplainTaskResponse.scheduled_time:type_name -> google.protobuf.Timestamp
-	21,  // 117: reparto.v1.ExplainTaskResponse.waiting:type_name -> reparto.v1.Waiting
-	22,  // 118: reparto.v1.ExplainTaskResponse.cause:type_name -> reparto.v1.Cause
-	32,  // 119: reparto.v1.ExplainTaskResponse.running_step:type_name -> reparto.v1.StepTry
-	18,  // 120: reparto.v1.RunTaskRequest.task:type_name -> reparto.v1.EnqueueTask
-	88,  // 121: reparto.v1.RunTaskRequest.wait:type_name -> google.protobuf.Duration
-	29,  // 122: reparto.v1.RunTaskResponse.task:type_name -> reparto.v1.Task
-	29,  // 123: reparto.v1.WatchTasksResponse.task:type_name -> reparto.v1.Task
-	76,  // 124: reparto.v1.OutputItem.progress:type_name -> reparto.v1.TaskProgress
-	5,   // 125: reparto.v1.ReadOutputRequest.kinds:type_name -> reparto.v1.OutputKind
-	77,  // 126: reparto.v1.ReadOutputResponse.items:type_name -> reparto.v1.OutputItem
-	29,  // 127: reparto.v1.ReadOutputResponse.task:type_name -> reparto.v1.Task
-	6,   // 128: reparto.v1.TaskService.Submit:input_type -> reparto.v1.SubmitRequest
-	6,   // 129: reparto.v1.TaskService.StreamCall:input_type -> reparto.v1.SubmitRequest
-	11,  // 130: reparto.v1.TaskService.SubmitStream:input_type -> reparto.v1.SubmitStreamRequest
-	17,  // 131: reparto.v1.TaskService.Enqueue:input_type -> reparto.v1.EnqueueRequest
-	26,  // 132: reparto.v1.TaskService.EnqueueStream:input_type -> reparto.v1.EnqueueStreamRequest
-	36,  // 133: reparto.v1.TaskService.GetTask:input_type -> reparto.v1.GetTaskRequest
-	38,  // 134: reparto.v1.TaskService.WaitTask:input_type -> reparto.v1.WaitTaskRequest
-	40,  // 135: reparto.v1.TaskService.ListTasks:input_type -> reparto.v1.ListTasksRequest
-	43,  // 136: reparto.v1.TaskService.CancelTask:input_type -> reparto.v1.CancelTaskRequest
-	45,  // 137: reparto.v1.TaskService.AnswerTask:input_type -> reparto.v1.AnswerTaskRequest
-	47,  // 138: reparto.v1.TaskService.SendSignal:input_type -> reparto.v1.SendSignalRequest
-	49,  // 139: reparto.v1.TaskService.RetryTask:input_type -> reparto.v1.RetryTaskRequest
-	51,  // 140: reparto.v1.TaskService.RepairTask:input_type -> reparto.v1.RepairTaskRequest
-	55,  // 141: reparto.v1.TaskService.RescheduleTask:input_type -> reparto.v1.RescheduleTaskRequest
-	59,  // 142: reparto.v1.TaskService.DeleteTask:input_type -> reparto.v1.DeleteTaskRequest
-	61,  // 143: reparto.v1.TaskService.CancelTasks:input_type -> reparto.v1.CancelTasksRequest
-	63,  // 144: reparto.v1.TaskService.RetryTasks:input_type -> reparto.v1.RetryTasksRequest
-	57,  // 145: reparto.v1.TaskService.RescheduleTasks:input_type -> reparto.v1.RescheduleTasksRequest
-	65,  // 146: reparto.v1.TaskService.DeleteTasks:input_type -> reparto.v1.DeleteTasksRequest
-	67,  // 147: reparto.v1.TaskService.ListFailureReasons:input_type -> reparto.v1.ListFailureReasonsRequest
-	70,  // 148: reparto.v1.TaskService.ExplainTask:input_type -> reparto.v1.ExplainTaskRequest
-	72,  // 149: reparto.v1.TaskService.RunTask:input_type -> reparto.v1.RunTaskRequest
-	74,  // 150: reparto.v1.TaskService.WatchTasks:input_type -> reparto.v1.WatchTasksRequest
-	78,  // 151: reparto.v1.TaskService.ReadOutput:input_type -> reparto.v1.ReadOutputRequest
-	7,   // 152: reparto.v1.TaskService.Submit:output_type -> reparto.v1.SubmitResponse
-	8,   // 153: reparto.v1.TaskService.StreamCall:output_type -> reparto.v1.StreamCallResponse
-	13,  // 154: reparto.v1.TaskService.SubmitStream:output_type -> reparto.v1.SubmitStreamResponse
-	25,  // 155: reparto.v1.TaskService.Enqueue:output_type -> reparto.v1.EnqueueResponse
-	27,  // 156: reparto.v1.TaskService.EnqueueStream:output_type -> reparto.v1.EnqueueStreamResponse
-	37,  // 157: reparto.v1.TaskService.GetTask:output_type -> reparto.v1.GetTaskResponse
-	39,  // 158: reparto.v1.TaskService.WaitTask:output_type -> reparto.v1.WaitTaskResponse
-	42,  // 159: reparto.v1.TaskService.ListTasks:output_type -> reparto.v1.ListTasksResponse
-	44,  // 160: reparto.v1.TaskService.CancelTask:output_type -> reparto.v1.CancelTaskResponse
-	46,  // 161: reparto.v1.TaskService.AnswerTask:output_type -> reparto.v1.AnswerTaskResponse
-	48,  // 162: reparto.v1.TaskService.SendSignal:output_type -> reparto.v1.SendSignalResponse
-	50,  // 163: reparto.v1.TaskService.RetryTask:output_type -> reparto.v1.RetryTaskResponse
-	52,  // 164: reparto.v1.TaskService.RepairTask:output_type -> reparto.v1.RepairTaskResponse
-	56,  // 165: reparto.v1.TaskService.RescheduleTask:output_type -> reparto.v1.RescheduleTaskResponse
-	60,  // 166: reparto.v1.TaskService.DeleteTask:output_type -> reparto.v1.DeleteTaskResponse
-	62,  // 167: reparto.v1.TaskService.CancelTasks:output_type -> reparto.v1.CancelTasksResponse
-	64,  // 168: reparto.v1.TaskService.RetryTasks:output_type -> reparto.v1.RetryTasksResponse
-	58,  // 169: reparto.v1.TaskService.RescheduleTasks:output_type -> reparto.v1.RescheduleTasksResponse
-	66,  // 170: reparto.v1.TaskService.DeleteTasks:output_type -> reparto.v1.DeleteTasksResponse
-	68,  // 171: reparto.v1.TaskService.ListFailureReasons:output_type -> reparto.v1.ListFailureReasonsResponse
-	71,  // 172: reparto.v1.TaskService.ExplainTask:output_type -> reparto.v1.ExplainTaskResponse
-	73,  // 173: reparto.v1.TaskService.RunTask:output_type -> reparto.v1.RunTaskResponse
-	75,  // 174: reparto.v1.TaskService.WatchTasks:output_type -> reparto.v1.WatchTasksResponse
-	79,  // 175: reparto.v1.TaskService.ReadOutput:output_type -> reparto.v1.ReadOutputResponse
-	152, // [152:176] is the sub-list for method output_type
-	128, // [128:152] is the sub-list for method input_type
-	128, // [128:128] is the sub-list for extension type_name
-	128, // [128:128] is the sub-list for extension extendee
-	0,   // [0:128] is the sub-list for field type_name
+	90,  // 88: reparto.v1.TaskFilter.changed_before:type_name -> google.protobuf.Timestamp
+	29,  // 89: reparto.v1.ListTasksResponse.tasks:type_name -> reparto.v1.Task
+	29,  // 90: reparto.v1.CancelTaskResponse.task:type_name -> reparto.v1.Task
+	10,  // 91: reparto.v1.AnswerTaskRequest.failure:type_name -> reparto.v1.Failure
+	29,  // 92: reparto.v1.AnswerTaskResponse.task:type_name -> reparto.v1.Task
+	29,  // 93: reparto.v1.RetryTaskResponse.task:type_name -> reparto.v1.Task
+	54,  // 94: reparto.v1.RetryTaskResponse.dependents:type_name -> reparto.v1.RetriedDependents
+	53,  // 95: reparto.v1.RetryTaskResponse.plan:type_name -> reparto.v1.RetryPlan
+	49,  // 96: reparto.v1.RepairTaskRequest.retry:type_name -> reparto.v1.RetryTaskRequest
+	50,  // 97: reparto.v1.RepairTaskResponse.retry:type_name -> reparto.v1.RetryTaskResponse
+	90,  // 98: reparto.v1.RescheduleTaskRequest.run_at:type_name -> google.protobuf.Timestamp
+	88,  // 99: reparto.v1.RescheduleTaskRequest.delay:type_name -> google.protobuf.Duration
+	88,  // 100: reparto.v1.RescheduleTaskRequest.time_to_live:type_name -> google.protobuf.Duration
+	29,  // 101: reparto.v1.RescheduleTaskResponse.task:type_name -> reparto.v1.Task
+	41,  // 102: reparto.v1.RescheduleTasksRequest.filter:type_name -> reparto.v1.TaskFilter
+	90,  // 103: reparto.v1.RescheduleTasksRequest.run_at:type_name -> google.protobuf.Timestamp
+	88,  // 104: reparto.v1.RescheduleTasksRequest.delay:type_name -> google.protobuf.Duration
+	88,  // 105: reparto.v1.RescheduleTasksRequest.time_to_live:type_name -> google.protobuf.Duration
+	41,  // 106: reparto.v1.CancelTasksRequest.filter:type_name -> reparto.v1.TaskFilter
+	41,  // 107: reparto.v1.RetryTasksRequest.filter:type_name -> reparto.v1.TaskFilter
+	54,  // 108: reparto.v1.RetryTasksResponse.dependents:type_name -> reparto.v1.RetriedDependents
+	41,  // 109: reparto.v1.DeleteTasksRequest.filter:type_name -> reparto.v1.TaskFilter
+	41,  // 110: reparto.v1.ListFailureReasonsRequest.filter:type_name -> reparto.v1.TaskFilter
+	69,  // 111: reparto.v1.ListFailureReasonsResponse.reasons:type_name -> reparto.v1.FailureReason
+	90,  // 112: reparto.v1.FailureReason.last_time:type_name -> google.protobuf.Timestamp
+	0,   // 113: reparto.v1.ExplainTaskResponse.state:type_name -> reparto.v1.TaskState
+	90,  // 114: reparto.v1.ExplainTaskResponse.run_at:type_name -> google.protobuf.Timestamp
+	88,  // 115: reparto.v1.ExplainTaskResponse.running_for:type_name -> google.protobuf.Duration
+	88,  // 116: reparto.v1.ExplainTaskResponse.last_heard_ago:type_name -> google.protobuf.Duration
+	90,  // 117: reparto.v1.ExplainTaskResponse.scheduled_time:type_name -> google.protobuf.Timestamp
+	21,  // 118: reparto.v1.ExplainTaskResponse.waiting:type_name -> reparto.v1.Waiting
+	22,  // 119: reparto.v1.ExplainTaskResponse.cause:type_name -> reparto.v1.Cause
+	32,  // 120: reparto.v1.ExplainTaskResponse.running_step:type_name -> reparto.v1.StepTry
+	18,  // 121: reparto.v1.RunTaskRequest.task:type_name -> reparto.v1.EnqueueTask
+	88,  // 122: reparto.v1.RunTaskRequest.wait:type_name -> google.protobuf.Duration
+	29,  // 123: reparto.v1.RunTaskResponse.task:type_name -> reparto.v1.Task
+	29,  // 124: reparto.v1.WatchTasksResponse.task:type_name -> reparto.v1.Task
+	76,  // 125: reparto.v1.OutputItem.progress:type_name -> reparto.v1.TaskProgress
+	5,   // 126: reparto.v1.ReadOutputRequest.kinds:type_name -> reparto.v1.OutputKind
+	77,  // 127: reparto.v1.ReadOutputResponse.items:type_name -> reparto.v1.OutputItem
+	29,  // 128: reparto.v1.ReadOutputResponse.task:type_name -> reparto.v1.Task
+	6,   // 129: reparto.v1.TaskService.Submit:input_type -> reparto.v1.SubmitRequest
+	6,   // 130: reparto.v1.TaskService.StreamCall:input_type -> reparto.v1.SubmitRequest
+	11,  // 131: reparto.v1.TaskService.SubmitStream:input_type -> reparto.v1.SubmitStreamRequest
+	17,  // 132: reparto.v1.TaskService.Enqueue:input_type -> reparto.v1.EnqueueRequest
+	26,  // 133: reparto.v1.TaskService.EnqueueStream:input_type -> reparto.v1.EnqueueStreamRequest
+	36,  // 134: reparto.v1.TaskService.GetTask:input_type -> reparto.v1.GetTaskRequest
+	38,  // 135: reparto.v1.TaskService.WaitTask:input_type -> reparto.v1.WaitTaskRequest
+	40,  // 136: reparto.v1.TaskService.ListTasks:input_type -> reparto.v1.ListTasksRequest
+	43,  // 137: reparto.v1.TaskService.CancelTask:input_type -> reparto.v1.CancelTaskRequest
+	45,  // 138: reparto.v1.TaskService.AnswerTask:input_type -> reparto.v1.AnswerTaskRequest
+	47,  // 139: reparto.v1.TaskService.SendSignal:input_type -> reparto.v1.SendSignalRequest
+	49,  // 140: reparto.v1.TaskService.RetryTask:input_type -> reparto.v1.RetryTaskRequest
+	51,  // 141: reparto.v1.TaskService.RepairTask:input_type -> reparto.v1.RepairTaskRequest
+	55,  // 142: reparto.v1.TaskService.RescheduleTask:input_type -> reparto.v1.RescheduleTaskRequest
+	59,  // 143: reparto.v1.TaskService.DeleteTask:input_type -> reparto.v1.DeleteTaskRequest
+	61,  // 144: reparto.v1.TaskService.CancelTasks:input_type -> reparto.v1.CancelTasksRequest
+	63,  // 145: reparto.v1.TaskService.RetryTasks:input_type -> reparto.v1.RetryTasksRequest
+	57,  // 146: reparto.v1.TaskService.RescheduleTasks:input_type -> reparto.v1.RescheduleTasksRequest
+	65,  // 147: reparto.v1.TaskService.DeleteTasks:input_type -> reparto.v1.DeleteTasksRequest
+	67,  // 148: reparto.v1.TaskService.ListFailureReasons:input_type -> reparto.v1.ListFailureReasonsRequest
+	70,  // 149: reparto.v1.TaskService.ExplainTask:input_type -> reparto.v1.ExplainTaskRequest
+	72,  // 150: reparto.v1.TaskService.RunTask:input_type -> reparto.v1.RunTaskRequest
+	74,  // 151: reparto.v1.TaskService.WatchTasks:input_type -> reparto.v1.WatchTasksRequest
+	78,  // 152: reparto.v1.TaskService.ReadOutput:input_type -> reparto.v1.ReadOutputRequest
+	7,   // 153: reparto.v1.TaskService.Submit:output_type -> reparto.v1.SubmitResponse
+	8,   // 154: reparto.v1.TaskService.StreamCall:output_type -> reparto.v1.StreamCallResponse
+	13,  // 155: reparto.v1.TaskService.SubmitStream:output_type -> reparto.v1.SubmitStreamResponse
+	25,  // 156: reparto.v1.TaskService.Enqueue:output_type -> reparto.v1.EnqueueResponse
+	27,  // 157: reparto.v1.TaskService.EnqueueStream:output_type -> reparto.v1.EnqueueStreamResponse
+	37,  // 158: reparto.v1.TaskService.GetTask:output_type -> reparto.v1.GetTaskResponse
+	39,  // 159: reparto.v1.TaskService.WaitTask:output_type -> reparto.v1.WaitTaskResponse
+	42,  // 160: reparto.v1.TaskService.ListTasks:output_type -> reparto.v1.ListTasksResponse
+	44,  // 161: reparto.v1.TaskService.CancelTask:output_type -> reparto.v1.CancelTaskResponse
+	46,  // 162: reparto.v1.TaskService.AnswerTask:output_type -> reparto.v1.AnswerTaskResponse
+	48,  // 163: reparto.v1.TaskService.SendSignal:output_type -> reparto.v1.SendSignalResponse
+	50,  // 164: reparto.v1.TaskService.RetryTask:output_type -> reparto.v1.RetryTaskResponse
+	52,  // 165: reparto.v1.TaskService.RepairTask:output_type -> reparto.v1.RepairTaskResponse
+	56,  // 166: reparto.v1.TaskService.RescheduleTask:output_type -> reparto.v1.RescheduleTaskResponse
+	60,  // 167: reparto.v1.TaskService.DeleteTask:output_type -> reparto.v1.DeleteTaskResponse
+	62,  // 168: reparto.v1.TaskService.CancelTasks:output_type -> reparto.v1.CancelTasksResponse
+	64,  // 169: reparto.v1.TaskService.RetryTasks:output_type -> reparto.v1.RetryTasksResponse
+	58,  // 170: reparto.v1.TaskService.RescheduleTasks:output_type -> reparto.v1.RescheduleTasksResponse
+	66,  // 171: reparto.v1.TaskService.DeleteTasks:output_type -> reparto.v1.DeleteTasksResponse
+	68,  // 172: reparto.v1.TaskService.ListFailureReasons:output_type -> reparto.v1.ListFailureReasonsResponse
+	71,  // 173: reparto.v1.TaskService.ExplainTask:output_type -> reparto.v1.ExplainTaskResponse
+	73,  // 174: reparto.v1.TaskService.RunTask:output_type -> reparto.v1.RunTaskResponse
+	75,  // 175: reparto.v1.TaskService.WatchTasks:output_type -> reparto.v1.WatchTasksResponse
+	79,  // 176: reparto.v1.TaskService.ReadOutput:output_type -> reparto.v1.ReadOutputResponse
+	153, // [153:177] is the sub-list for method output_type
+	129, // [129:153] is the sub-list for method input_type
+	129, // [129:129] is the sub-list for extension type_name
+	129, // [129:129] is the sub-list for extension extendee
+	0,   // [0:129] is the sub-list for field type_name
 }
 
 func init() { file_reparto_v1_task_proto_init() }

@@ -20,7 +20,11 @@ import (
 
 // filter has the fields of the form above the list of tasks. It is the query of the page's
 // address, so it can be shared as a link.
-type filter struct{ ID, State, Function, Key, Reason, ErrorType, Owner, Worker, From, To, Metadata, Parent, NoParent, Children string }
+type filter struct {
+	ID, State, Function, Key, Reason, ErrorType, Owner, Worker, Metadata string
+	From, To, ChangedBefore                                              string
+	Parent, NoParent, Children                                           string
+}
 
 // parameters are the names of the filter's fields in forms and addresses, and in words.
 func (f *filter) parameters() []struct {
@@ -40,6 +44,7 @@ func (f *filter) parameters() []struct {
 		{"worker", "Worker", &f.Worker},
 		{"from", "EnqueuedFrom", &f.From},
 		{"to", "EnqueuedBefore", &f.To},
+		{"changed_before", "ChangedBefore", &f.ChangedBefore},
 		{"metadata", "Metadata", &f.Metadata},
 		{"error_type", "ErrorType", &f.ErrorType},
 		{"parent", "Parent", &f.Parent},
@@ -113,7 +118,7 @@ func unfitForField(r rune) bool { return hidden(r) || unicode.IsControl(r) }
 
 // More reports whether a field is set that the form hides at first.
 func (f *filter) More() bool {
-	return f.Reason+f.Owner+f.Worker+f.From+f.To+f.Metadata+f.ErrorType+f.Parent != ""
+	return f.Reason+f.Owner+f.Worker+f.From+f.To+f.ChangedBefore+f.Metadata+f.ErrorType+f.Parent != ""
 }
 
 // path returns the list of the tasks that the filter selects.
@@ -167,6 +172,9 @@ func (f *filter) wire() (to *pb.TaskFilter, err error) {
 		return nil, err
 	}
 	if to.EnqueuedBefore, err = parseTime(f.To); err != nil {
+		return nil, err
+	}
+	if to.ChangedBefore, err = parseTime(f.ChangedBefore); err != nil {
 		return nil, err
 	}
 	if to.Metadata, err = parseMetadata(f.Metadata); err != nil {

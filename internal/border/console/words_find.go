@@ -7,6 +7,7 @@ var findWords = map[string]text{
 		"Nothing was found. Give the beginning of an id, a function, or a whole key, type of error or reason.",
 		"No se ha encontrado nada. Escribe el principio de un id, una función, o una clave, un tipo de error o un motivo enteros.",
 	},
+	"ChangedBefore":  {"In this state since before (UTC)", "En este estado desde antes de (UTC)"},
 	"AllThatMatch":   {"All that match", "Todas las que coinciden"},
 	"SearchGoesOn":   {"Nothing among the newest tasks.", "Nada entre las tareas más recientes."},
 	"ContinueSearch": {"Search further", "Seguir buscando"},

@@ -117,6 +117,9 @@ var listParameters = []option[pb.ListTasksRequest]{
 	{"enqueued_before", func(l *pb.ListTasksRequest, v string) error {
 		return taskheader.SetTime(&l.Filter.EnqueuedBefore, withPlus(v))
 	}},
+	{"changed_before", func(l *pb.ListTasksRequest, v string) error {
+		return taskheader.SetTime(&l.Filter.ChangedBefore, withPlus(v))
+	}},
 	{"order", func(l *pb.ListTasksRequest, v string) error { return setOrder(&l.Order, v) }},
 	{"previews", func(l *pb.ListTasksRequest, v string) (err error) { l.Previews, err = parse.Bool(v); return err }},
 	{"page_size", func(l *pb.ListTasksRequest, v string) error { return taskheader.SetInt(&l.PageSize, v) }},

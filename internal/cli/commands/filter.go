@@ -22,12 +22,16 @@ type filterFlags struct {
 	after, parent                                string
 	errorType                                    string
 	newer, older                                 time.Duration
+	changedBefore                                timeFlag
 	waiting, noParent, manual                    bool
 	metadata                                     cli.Pairs
 }
 
 // filterNames are the names of the flags.
-var filterNames = []string{"state", "function", "key", "owner", "worker", "reason", "error-type", "id-prefix", "newer-than", "older-than", "waiting", "after", "parent", "no-parent", "manual", "metadata"}
+var filterNames = []string{
+	"state", "function", "key", "owner", "worker", "reason", "error-type", "id-prefix", "newer-than", "older-than",
+	"changed-before", "waiting", "after", "parent", "no-parent", "manual", "metadata",
+}
 
 // addTo adds the flags to a command, with state limited to some states.
 func (f *filterFlags) addTo(cmd *cobra.Command, balancer *cli.Peer, states ...client.State) {
@@ -46,6 +50,7 @@ func (f *filterFlags) addTo(cmd *cobra.Command, balancer *cli.Peer, states ...cl
 	s.StringVar(&f.prefix, "id-prefix", "", "only tasks whose id begins like this")
 	s.DurationVar(&f.newer, "newer-than", 0, "only tasks that were enqueued within this time")
 	s.DurationVar(&f.older, "older-than", 0, "only tasks that were enqueued before this time")
+	s.Var(&f.changedBefore, "changed-before", "only tasks that have been in their state since before this time")
 	s.BoolVar(&f.waiting, "waiting", false, "only tasks that wait for other tasks or for an answer")
 	s.StringVar(&f.after, "after", "", "only the dependents of the task with this id")
 	s.StringVar(&f.parent, "parent", "", "only the children of the task with this id")
@@ -63,7 +68,7 @@ func (f *filterFlags) filter() client.Filter {
 	to := client.Filter{
 		State: client.State(strings.ToUpper(f.state.Value)), Function: f.function, Key: f.key, Owner: f.owner, WorkerID: f.worker, Reason: f.reason,
 		IDPrefix: f.prefix, Metadata: f.metadata, Waiting: f.waiting, ErrorType: f.errorType, After: f.after,
-		ParentID: f.parent, NoParent: f.noParent, Manual: f.manual,
+		ParentID: f.parent, NoParent: f.noParent, Manual: f.manual, ChangedBefore: time.Time(f.changedBefore),
 	}
 	if f.newer > 0 {
 		to.From = time.Now().Add(-f.newer)

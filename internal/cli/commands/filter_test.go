@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"testing"
+	"time"
 
 	"reparto/internal/cli"
 	"reparto/worker"
@@ -27,4 +28,15 @@ func TestRetryAll_Reason_RetriesOnlyMatchingTasks(t *testing.T) {
 	b.want(t, cli.Usage, `.*--all needs a filter.*`, "retry", "--all")
 	b.want(t, cli.Usage, `.*--reason needs --all.*`, "retry", "--reason", "RED")
 	b.want(t, cli.Usage, `.*--dry-run needs --all.*`, "cancel", "--dry-run", "x")
+}
+
+func TestDeleteAll_ChangedBefore_LeavesTasksThatEndedLater(t *testing.T) {
+	b := startBalancer(t, nil)
+	b.want(t, cli.OK, `.*`, "enqueue", "--id=early", "--delay=1h", "f", "1")
+	b.want(t, cli.OK, `.*`, "enqueue", "--id=late", "--delay=1h", "f", "1")
+	b.want(t, cli.OK, `.*`, "cancel", "early")
+	counted := "--changed-before=" + time.Now().Format(time.RFC3339Nano)
+	b.want(t, cli.OK, `.*`, "cancel", "late")
+	b.want(t, cli.OK, `1 task deleted\n`, "delete", "--all", "--state=cancelled", counted)
+	b.want(t, cli.OK, `ID [^\n]*\nlate [^\n]*\n`, "list")
 }

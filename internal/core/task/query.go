@@ -28,6 +28,8 @@ type Query struct {
 	// EnqueuedFrom and EnqueuedBefore select tasks that were enqueued at or after the
 	// first time, and before the second.
 	EnqueuedFrom, EnqueuedBefore time.Time
+	// ChangedBefore selects tasks that have been in their state since before this time; see Record.Changed.
+	ChangedBefore time.Time
 	// After selects the dependents of a task. Stores and Matches ignore it; the dispatcher asks the index.
 	After string
 	// Waiting selects tasks that wait for dependencies, children or an answer.
@@ -69,6 +71,7 @@ func (q *Query) Matches(r *Record) bool {
 		(!q.Manual || r.Manual()) &&
 		(q.Visible == nil || q.Visible(r)) &&
 		strings.HasPrefix(r.ID, q.Prefix) &&
+		(q.ChangedBefore.IsZero() || r.Changed().Before(q.ChangedBefore)) &&
 		(q.EnqueuedFrom.IsZero() || !r.Enqueued.Before(q.EnqueuedFrom)) &&
 		(q.EnqueuedBefore.IsZero() || r.Enqueued.Before(q.EnqueuedBefore))
 }

@@ -36,7 +36,7 @@ type Record struct {
 	// must not be modified.
 	Attempts []Attempt
 	// ListedAttempt stands for Attempts in a listing; use LastAttempt.
-	ListedAttempt AttemptStart
+	ListedAttempt AttemptTimes
 	// Outcome, Finished and ForgetAt are set once State is terminal.
 	Outcome  Outcome
 	Finished time.Time
@@ -78,16 +78,17 @@ type Attempt struct {
 	Failure *Failure
 }
 
-// AttemptStart is what a listing has of an attempt.
-type AttemptStart struct {
-	Number  int
-	Started time.Time
+// AttemptTimes is what a listing has of an attempt.
+type AttemptTimes struct {
+	Number         int
+	Started, Ended time.Time // Ended is zero while it runs
 }
 
 // LastAttempt returns the task's last attempt, which is zero if it has none.
-func (r *Record) LastAttempt() AttemptStart {
+func (r *Record) LastAttempt() AttemptTimes {
 	if n := len(r.Attempts); n > 0 {
-		return AttemptStart{r.Attempts[n-1].Number, r.Attempts[n-1].Started}
+		last := &r.Attempts[n-1]
+		return AttemptTimes{last.Number, last.Started, last.Ended}
 	}
 	return r.ListedAttempt
 }

@@ -208,7 +208,7 @@ func (d *Decoder) attempts() []task.Attempt {
 }
 
 // lastAttempt steps over the attempts without allocating.
-func (d *Decoder) lastAttempt() (a task.AttemptStart) {
+func (d *Decoder) lastAttempt() (a task.AttemptTimes) {
 	for n := d.uvarint(); n > 0 && d.err == nil; n-- {
 		flags := d.byte()
 		a.Number = d.int()
@@ -218,7 +218,7 @@ func (d *Decoder) lastAttempt() (a task.AttemptStart) {
 			d.take(d.uvarint())
 		}
 		a.Started = d.timeIf(uint64(flags & attemptStarted))
-		d.timeIf(uint64(flags & attemptEnded))
+		a.Ended = d.timeIf(uint64(flags & attemptEnded))
 		if flags&attemptFailed != 0 {
 			d.take(d.uvarint()) // the reason
 			d.take(d.uvarint()) // the message

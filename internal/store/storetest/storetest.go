@@ -113,6 +113,7 @@ var Cases = []Case{
 	{"a listing descends, page by page", listPages},
 	{"a listing filters", listFilters},
 	{"a listing searches", listSearches},
+	{"a listing selects by the last change of state", listChanged},
 	{"every order, with every filter, follows the changes", listOrders},
 	{"a listing leaves out what has reached the end of its retention", listKept},
 	{"previews of payloads", previews},
@@ -292,7 +293,7 @@ func plain(r *task.Record) task.Record {
 		utc(&d.RunAt)
 		c.Durable = &d
 	}
-	utc(&c.Deadline, &c.Enqueued, &c.Due, &c.Finished, &c.ForgetAt, &c.ListedAttempt.Started)
+	utc(&c.Deadline, &c.Enqueued, &c.Due, &c.Finished, &c.ForgetAt, &c.ListedAttempt.Started, &c.ListedAttempt.Ended)
 	if len(c.Attempts) == 0 {
 		c.Attempts = nil
 	}

@@ -292,6 +292,8 @@ async def test_list_selects_and_orders(client):
         ({"worker_id": (await client.get("b")).attempts[0].worker_id}, "b a2"),
         ({"owner": "nobody"}, ""),
         ({"enqueued_from": soon}, ""),
+        ({"changed_before": soon}, "c b a2 a1"),
+        ({"changed_before": soon - timedelta(hours=2)}, ""),
         ({"enqueued_before": soon, "id_prefix": "c"}, "c"),
     ]:
         assert await ids_of(client.list(**conditions)) == expected.split(), conditions

@@ -212,6 +212,8 @@ describe.each(["grpc", "http", "fake"] as const)("%s", (kind) => {
       [{ metadata: { plan: "pro" } }, "a1"],
       [{ waiting: true }, "a2"],
       [{ enqueuedFrom: past, enqueuedBefore: future }, "b2,b1,a2,a1"],
+      [{ changedBefore: future }, "b2,b1,a2,a1"],
+      [{ changedBefore: past }, ""],
       ...[{ enqueuedFrom: future }, { enqueuedBefore: past }, { owner: "x" }, { workerId: "x" }].map((f) => [
         f,
         "",

@@ -330,7 +330,8 @@ class _Queries(_Base):
             limit: At most so many. Default: all.
             previews: Include the beginning of each payload.
             **filter: state, function, key, owner, worker_id, reason, id_prefix, enqueued_from,
-                enqueued_before, metadata, waiting, parent_id, no_parent, manual; see `TaskFilter`.
+                enqueued_before, changed_before, metadata, waiting, parent_id, no_parent, manual;
+                see `TaskFilter`.
         """
         return items_of(self._list_pages(order, limit, previews, filter))
 

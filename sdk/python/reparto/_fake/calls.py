@@ -245,7 +245,7 @@ class TaskService:
         del self._tasks.stored[record.task.task_id]
 
     def _select(self, conditions: pb.TaskFilter) -> list[Record]:
-        found = [r for r in self._tasks.stored.values() if _matches(r.task, conditions)]
+        found = [r for r in self._tasks.stored.values() if _matches(r, conditions)]
         return sorted(found, key=lambda record: record.task.task_id, reverse=True)
 
     def _remove(
@@ -279,8 +279,21 @@ def _is_retryable(record: Record) -> bool:
     return record.task.state in RETRYABLE
 
 
-def _matches(task: pb.Task, wanted: pb.TaskFilter) -> bool:
+def _changed(record: Record) -> int:
+    """Return since when a task has been in its state, in nanoseconds."""
+    task = record.task
+    if task.state == pb.TASK_STATE_QUEUED:
+        return record.queued_at
+    times = [task.enqueue_time, task.finish_time]
+    for attempt in task.attempts[-1:]:
+        times += [attempt.start_time, attempt.end_time]
+    return max(int(each.ToNanoseconds()) for each in times)
+
+
+def _matches(record: Record, wanted: pb.TaskFilter) -> bool:
+    task = record.task
     enqueued = task.enqueue_time.ToNanoseconds()
+    changed_before = wanted.changed_before.ToNanoseconds()
     unanswered = task.manual and task.state == pb.TASK_STATE_SCHEDULED
     return (
         wanted.state in (0, task.state)
@@ -293,6 +306,7 @@ def _matches(task: pb.Task, wanted: pb.TaskFilter) -> bool:
         and task.task_id.startswith(wanted.id_prefix)
         and enqueued >= wanted.enqueued_from.ToNanoseconds()
         and enqueued < (wanted.enqueued_before.ToNanoseconds() or enqueued + 1)
+        and (not changed_before or _changed(record) < changed_before)
         and dict(wanted.metadata).items() <= dict(task.metadata).items()
         and (not wanted.after or wanted.after in task.after.task_ids)
         and (task.waiting.open > 0 or unanswered or not wanted.waiting)

@@ -27,6 +27,7 @@ export function filterOf(filter: Filter): TaskFilter {
     idPrefix: text("idPrefix"),
     enqueuedFrom: timestamp("enqueuedFrom", filter.enqueuedFrom),
     enqueuedBefore: timestamp("enqueuedBefore", filter.enqueuedBefore),
+    changedBefore: timestamp("changedBefore", filter.changedBefore),
     metadata: strings("metadata", metadata),
     waiting: flag("waiting"),
     after: text("after"),

@@ -125,6 +125,7 @@ const FILTER: Names<Filter> = {
   idPrefix: true,
   enqueuedFrom: true,
   enqueuedBefore: true,
+  changedBefore: true,
   metadata: true,
   waiting: true,
   after: true,

@@ -184,6 +184,8 @@ export interface Filter {
   /** Enqueued at this time or later. */
   enqueuedFrom?: Date;
   enqueuedBefore?: Date;
+  /** Only tasks that have been in their present state since before this time. */
+  changedBefore?: Date;
   /** Pairs that the task has, among others. This is the slowest condition. */
   metadata?: Record<string, string>;
   /** Only tasks that wait for dependencies, children or an answer. */

@@ -78,6 +78,8 @@ export class Entry {
   firstSavedIn = Infinity;
   /** The position of its last change. */
   seq = 0n;
+  /** When it entered its present state. */
+  changedAt = 0;
   /** Set if its caller streams. */
   pipe?: Pipe;
   /** Ends its timer, or its running attempt. */

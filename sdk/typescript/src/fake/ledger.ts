@@ -330,6 +330,7 @@ export class Ledger {
   }
 
   #set(entry: Entry, state: TaskState): void {
+    if (entry.task.state !== state || !entry.changedAt) entry.changedAt = this.now;
     entry.task.state = state;
     if (state !== TaskState.SCHEDULED) entry.waits = [];
     entry.task.stepBackoff = entry.waits.some(backoffStep);

@@ -81,7 +81,7 @@ export function select(ledger: Ledger, filter: TaskFilter | undefined, order = T
     .sort((a, b) => timeOf(b) - timeOf(a) || (a.task.taskId < b.task.taskId ? 1 : -1));
 }
 
-function matches(filter: TaskFilter, { task, awaited, finished }: Entry): boolean {
+function matches(filter: TaskFilter, { task, awaited, finished, changedAt }: Entry): boolean {
   const equal = [
     [filter.state, task.state],
     [filter.function, task.function],
@@ -101,6 +101,7 @@ function matches(filter: TaskFilter, { task, awaited, finished }: Entry): boolea
     task.taskId.startsWith(filter.idPrefix) &&
     enqueued >= timeMs(filter.enqueuedFrom) &&
     (!filter.enqueuedBefore || enqueued < timeMs(filter.enqueuedBefore)) &&
+    (!filter.changedBefore || changedAt < timeMs(filter.changedBefore)) &&
     Object.entries(filter.metadata).every(([name, value]) => task.metadata[name] === value)
   );
 }

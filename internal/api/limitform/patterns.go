@@ -25,6 +25,7 @@ func byPattern(under string, get func(*task.FunctionLimits) string, set func(*ta
 // AddFlag adds the value of a flag to given, which has the texts for Field.Set by Field.Name. A
 // flag without a value empties all its fields.
 func AddFlag(given map[string]string, flag, value string) {
+	value = strings.TrimSpace(value)
 	for _, f := range Fields {
 		hasPattern := strings.Contains(value, "=")
 		switch {
@@ -42,11 +43,40 @@ func takesPatterns(key string) bool {
 	return slices.ContainsFunc(Fields, func(f Field) bool { return f.Lines && f.Key() == key })
 }
 
-// eachLine calls use for each line PATTERN=VALUE. A key may contain =, and a value does not.
+// patternLine returns the line PATTERN=VALUE. A pattern that begins or ends with a space is put in quotes, and so is
+// one that would be read as such a quoted pattern.
+func patternLine(pattern, value string) string {
+	if needsQuotes(pattern) {
+		pattern = strconv.Quote(pattern)
+	}
+	return pattern + "=" + value
+}
+
+func needsQuotes(pattern string) bool { return readPattern(pattern) != pattern }
+
+// readPattern returns the pattern of a line, without the spaces around it. Keys may contain quotes, so it removes only
+// those that patternLine would add.
+func readPattern(text string) string {
+	text = strings.TrimSpace(text)
+	inner, err := strconv.Unquote(text)
+	isQuoted := err == nil && text[0] == '"'
+	if isQuoted && needsQuotes(inner) {
+		return inner
+	}
+	return text
+}
+
+// eachLine calls use for each line PATTERN=VALUE, without the spaces around the two. It skips blank lines. A key may
+// contain =, and a value does not.
 func eachLine(text, name, example string, use func(pattern, value string) error) error {
 	for line := range strings.FieldsFuncSeq(text, func(r rune) bool { return r == '\n' || r == '\r' }) {
+		if strings.TrimSpace(line) == "" {
+			continue
+		}
 		i := strings.LastIndexByte(line, '=')
-		if i < 0 || strings.TrimSpace(line[i+1:]) == "" || use(line[:i], line[i+1:]) != nil {
+		value := strings.TrimSpace(line[i+1:])
+		isPair := i >= 0 && value != ""
+		if !isPair || use(readPattern(line[:i]), value) != nil {
 			return fmt.Errorf("%s is %.64q; give a pattern and %s", name, line, example)
 		}
 	}
@@ -65,7 +95,7 @@ func eachNumber(text, name string, use func(pattern string, n int)) error {
 func getWeights(l *task.FunctionLimits) string {
 	var lines []string
 	for _, w := range l.Weights {
-		lines = append(lines, w.Pattern+"="+strconv.Itoa(w.Weight))
+		lines = append(lines, patternLine(w.Pattern, strconv.Itoa(w.Weight)))
 	}
 	return strings.Join(lines, "\n")
 }
@@ -80,7 +110,7 @@ func setWeights(l *task.FunctionLimits, text string) error {
 func getMaxRunningFor(l *task.FunctionLimits) string {
 	var lines []string
 	for _, m := range l.KeyMaxRunningFor {
-		lines = append(lines, m.Pattern+"="+strconv.Itoa(m.MaxRunning))
+		lines = append(lines, patternLine(m.Pattern, strconv.Itoa(m.MaxRunning)))
 	}
 	return strings.Join(lines, "\n")
 }
@@ -95,7 +125,7 @@ func setMaxRunningFor(l *task.FunctionLimits, text string) error {
 func getRatesFor(l *task.FunctionLimits) string {
 	var lines []string
 	for _, r := range l.KeyRateFor {
-		lines = append(lines, r.Pattern+"="+cmp.Or(r.Rate.String(), "0"))
+		lines = append(lines, patternLine(r.Pattern, cmp.Or(r.Rate.String(), "0")))
 	}
 	return strings.Join(lines, "\n")
 }
@@ -119,7 +149,7 @@ func getBurstsFor(l *task.FunctionLimits) string {
 	var lines []string
 	for _, r := range l.KeyRateFor {
 		if r.Rate.Burst != 0 {
-			lines = append(lines, r.Pattern+"="+strconv.Itoa(r.Rate.Burst))
+			lines = append(lines, patternLine(r.Pattern, strconv.Itoa(r.Rate.Burst)))
 		}
 	}
 	return strings.Join(lines, "\n")

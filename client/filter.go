@@ -26,6 +26,8 @@ type Filter struct {
 	Reason string
 	// ErrorType is as in TaskError; "-" selects the failures without one.
 	ErrorType string
+	// ErrorMessage is text that the message of the task's failure contains, in the same case.
+	ErrorMessage string
 	// IDPrefix is the beginning of the ID.
 	IDPrefix string
 	// From and Before limit when the task was enqueued: at or after From, before Before.
@@ -54,6 +56,7 @@ func (f *Filter) wire() (*pb.TaskFilter, error) {
 	to := &pb.TaskFilter{
 		State: state, Function: f.Function, Owner: f.Owner, Key: f.Key, WorkerId: f.WorkerID, Reason: f.Reason, IdPrefix: f.IDPrefix, Metadata: f.Metadata, Waiting: f.Waiting,
 		ErrorType: f.ErrorType, After: f.After, ParentId: f.ParentID, NoParent: f.NoParent, Manual: f.Manual,
+		ErrorMessage: f.ErrorMessage,
 	}
 	if !f.From.IsZero() {
 		to.EnqueuedFrom = timestamppb.New(f.From)

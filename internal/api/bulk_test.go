@@ -107,6 +107,7 @@ func TestTaskFilter_Invalid_IsRefused(t *testing.T) {
 		{"function", &pb.TaskFilter{Function: "a b"}},
 		{"worker_id", &pb.TaskFilter{WorkerId: "a b"}},
 		{"filter", &pb.TaskFilter{IdPrefix: "a/b"}},
+		{"filter", &pb.TaskFilter{ErrorMessage: strings.Repeat("x", task.MaxFailureMessage+1)}},
 		{"filter", &pb.TaskFilter{EnqueuedFrom: &timestamppb.Timestamp{Nanos: -1}}},
 		{"filter", &pb.TaskFilter{EnqueuedBefore: &timestamppb.Timestamp{Nanos: -1}}},
 		{"filter", &pb.TaskFilter{ChangedBefore: &timestamppb.Timestamp{Nanos: -1}}},

@@ -85,7 +85,7 @@ func filterFromWire(f *pb.TaskFilter) (q task.Query, err error) {
 	q = task.Query{
 		State: task.State(f.GetState()), Function: f.GetFunction(), Owner: f.GetOwner(), Key: f.GetKey(), Worker: f.GetWorkerId(),
 		Reason: f.GetReason(), ErrorType: f.GetErrorType(), Prefix: f.GetIdPrefix(), After: f.GetAfter(), Metadata: f.GetMetadata(),
-		Parent: f.GetParentId(), NoParent: f.GetNoParent(), Manual: f.GetManual(),
+		Parent: f.GetParentId(), NoParent: f.GetNoParent(), Manual: f.GetManual(), ErrorMessage: f.GetErrorMessage(),
 	}
 	if q.Parent != "" && q.NoParent {
 		return q, Invalid("filter", "has a parent and no_parent, so no task could match; give one of them")
@@ -115,6 +115,7 @@ func filterFromWire(f *pb.TaskFilter) (q task.Query, err error) {
 	for _, err := range []error{
 		err, task.CheckText("owner", q.Owner, maxOwner), task.CheckText("reason", q.Reason, task.MaxFailureReason),
 		task.CheckMetadata("metadata", q.Metadata), task.CheckKey(q.Key), task.CheckText("error_type", q.ErrorType, task.MaxErrorType),
+		task.CheckText("error_message", q.ErrorMessage, task.MaxFailureMessage),
 	} {
 		if err != nil {
 			return q, Invalid("filter", err.Error())

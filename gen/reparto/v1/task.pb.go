@@ -4031,6 +4031,9 @@ type TaskFilter struct {
 	// from the moment at which it became due. A scheduled one counts from the end of its last attempt, or from its
 	// `enqueue_time` if it has had none, also after a retry by hand.
 	ChangedBefore *timestamppb.Timestamp `protobuf:"bytes,17,opt,name=changed_before,json=changedBefore,proto3" json:"changed_before,omitempty"`
+	// Tasks that have ended with a `failure.message` that contains this text, in the same case. Only the message that
+	// is stored with the outcome counts, not those of earlier attempts.
+	ErrorMessage  string `protobuf:"bytes,18,opt,name=error_message,json=errorMessage,proto3" json:"error_message,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4182,6 +4185,13 @@ func (x *TaskFilter) GetChangedBefore() *timestamppb.Timestamp {
 		return x.ChangedBefore
 	}
 	return nil
+}
+
+func (x *TaskFilter) GetErrorMessage() string {
+	if x != nil {
+		return x.ErrorMessage
+	}
+	return ""
 }
 
 type ListTasksResponse struct {
@@ -7459,7 +7469,7 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"page_token\x18\x04 \x01(\tR\tpageToken\x12.\n" +
 	"\x06filter\x18\x05 \x01(\v2\x16.reparto.v1.TaskFilterR\x06filter\x12+\n" +
 	"\x05order\x18\x06 \x01(\x0e2\x15.reparto.v1.TaskOrderR\x05order\x12\x1a\n" +
-	"\bpreviews\x18\a \x01(\bR\bpreviews\"\xb8\x05\n" +
+	"\bpreviews\x18\a \x01(\bR\bpreviews\"\xdd\x05\n" +
 	"\n" +
 	"TaskFilter\x12+\n" +
 	"\x05state\x18\x01 \x01(\x0e2\x15.reparto.v1.TaskStateR\x05state\x12\x1a\n" +
@@ -7480,7 +7490,8 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\tparent_id\x18\x0e \x01(\tR\bparentId\x12\x1b\n" +
 	"\tno_parent\x18\x0f \x01(\bR\bnoParent\x12\x16\n" +
 	"\x06manual\x18\x10 \x01(\bR\x06manual\x12A\n" +
-	"\x0echanged_before\x18\x11 \x01(\v2\x1a.google.protobuf.TimestampR\rchangedBefore\x1a;\n" +
+	"\x0echanged_before\x18\x11 \x01(\v2\x1a.google.protobuf.TimestampR\rchangedBefore\x12#\n" +
+	"\rerror_message\x18\x12 \x01(\tR\ferrorMessage\x1a;\n" +
 	"\rMetadataEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"c\n" +

@@ -86,6 +86,7 @@ paths:
         - {name: worker_id, in: query, schema: {type: string}, description: "The worker of the last attempt."}
         - {name: reason, in: query, schema: {type: string}, description: "The reason of the failure."}
         - {name: error_type, in: query, schema: {type: string}, description: "The type of the handler's error; - for failures without one."}
+        - {name: error_message, in: query, schema: {type: string}, description: "Text that the message of the failure contains."}
         - {name: id_prefix, in: query, schema: {type: string}, description: "The beginning of the ID."}
         - {name: after, in: query, schema: {type: string}, description: "Only the dependents of the task with this ID."}
         - {name: waiting, in: query, schema: {type: boolean}, description: "Only tasks that wait for other tasks or for an answer. false is refused."}

@@ -104,6 +104,7 @@ var listParameters = []option[pb.ListTasksRequest]{
 	{"worker_id", func(l *pb.ListTasksRequest, v string) error { l.Filter.WorkerId = v; return nil }},
 	{"reason", func(l *pb.ListTasksRequest, v string) error { l.Filter.Reason = v; return nil }},
 	{"error_type", func(l *pb.ListTasksRequest, v string) error { l.Filter.ErrorType = v; return nil }},
+	{"error_message", func(l *pb.ListTasksRequest, v string) error { l.Filter.ErrorMessage = v; return nil }},
 	{"id_prefix", func(l *pb.ListTasksRequest, v string) error { l.Filter.IdPrefix = v; return nil }},
 	{"waiting", func(l *pb.ListTasksRequest, v string) error { return setTrue(&l.Filter.Waiting, v) }},
 	{"manual", func(l *pb.ListTasksRequest, v string) error { return setTrue(&l.Filter.Manual, v) }},

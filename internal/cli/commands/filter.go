@@ -20,7 +20,7 @@ type filterFlags struct {
 	state                                        cli.Choice
 	function, key, owner, worker, reason, prefix string
 	after, parent                                string
-	errorType                                    string
+	errorType, errorMessage                      string
 	newer, older                                 time.Duration
 	changedBefore                                timeFlag
 	waiting, noParent, manual                    bool
@@ -29,8 +29,8 @@ type filterFlags struct {
 
 // filterNames are the names of the flags.
 var filterNames = []string{
-	"state", "function", "key", "owner", "worker", "reason", "error-type", "id-prefix", "newer-than", "older-than",
-	"changed-before", "waiting", "after", "parent", "no-parent", "manual", "metadata",
+	"state", "function", "key", "owner", "worker", "reason", "error-type", "error-message", "id-prefix",
+	"newer-than", "older-than", "changed-before", "waiting", "after", "parent", "no-parent", "manual", "metadata",
 }
 
 // addTo adds the flags to a command, with state limited to some states.
@@ -47,6 +47,7 @@ func (f *filterFlags) addTo(cmd *cobra.Command, balancer *cli.Peer, states ...cl
 	s.StringVar(&f.worker, "worker", "", "only tasks whose last attempt was at this worker")
 	s.StringVar(&f.reason, "reason", "", "only tasks that ended for this reason, such as WORKER_LOST")
 	s.StringVar(&f.errorType, "error-type", "", "only tasks that ended with an error of this type, such as KeyError; - for those without one")
+	s.StringVar(&f.errorMessage, "error-message", "", "only tasks that ended with an error that contains this text")
 	s.StringVar(&f.prefix, "id-prefix", "", "only tasks whose id begins like this")
 	s.DurationVar(&f.newer, "newer-than", 0, "only tasks that were enqueued within this time")
 	s.DurationVar(&f.older, "older-than", 0, "only tasks that were enqueued before this time")
@@ -69,6 +70,7 @@ func (f *filterFlags) filter() client.Filter {
 		State: client.State(strings.ToUpper(f.state.Value)), Function: f.function, Key: f.key, Owner: f.owner, WorkerID: f.worker, Reason: f.reason,
 		IDPrefix: f.prefix, Metadata: f.metadata, Waiting: f.waiting, ErrorType: f.errorType, After: f.after,
 		ParentID: f.parent, NoParent: f.noParent, Manual: f.manual, ChangedBefore: time.Time(f.changedBefore),
+		ErrorMessage: f.errorMessage,
 	}
 	if f.newer > 0 {
 		to.From = time.Now().Add(-f.newer)

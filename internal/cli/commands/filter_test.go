@@ -40,3 +40,12 @@ func TestDeleteAll_ChangedBefore_LeavesTasksThatEndedLater(t *testing.T) {
 	b.want(t, cli.OK, `1 task deleted\n`, "delete", "--all", "--state=cancelled", counted)
 	b.want(t, cli.OK, `ID [^\n]*\nlate [^\n]*\n`, "list")
 }
+
+func TestRetryAll_ErrorMessage_SelectsTasksWhoseMessageContainsIt(t *testing.T) {
+	b := startBalancer(t, worker.Handlers{"pay": func(_ context.Context, task worker.Task) ([]byte, error) {
+		return nil, worker.Fail("REFUSED", errors.New(string(task.Payload)))
+	}})
+	b.want(t, cli.Failed, `.*`, "enqueue", "--wait", "pay", "HTTP 503", "HTTP 503", "HTTP 402 card declined")
+	b.want(t, cli.OK, `1 task would be queued again\n`, "retry", "--all", "--error-message", "402 card", "--dry-run")
+	b.want(t, cli.OK, `2 tasks queued again\n`, "retry", "--all", "--error-message", "HTTP 503")
+}

@@ -23,6 +23,8 @@ type Query struct {
 	Reason string
 	// ErrorType is the type of the error; see Record.ErrorType.
 	ErrorType string
+	// ErrorMessage is a part of the message of the failure with which the task has ended.
+	ErrorMessage string
 	// Prefix is the beginning of the ID.
 	Prefix string
 	// EnqueuedFrom and EnqueuedBefore select tasks that were enqueued at or after the
@@ -65,6 +67,7 @@ func (q *Query) Matches(r *Record) bool {
 		(q.Worker == "" || q.Worker == r.lastWorker()) &&
 		(q.Reason == "" || q.Reason == r.Reason()) &&
 		(q.ErrorType == "" || q.ErrorType == r.ErrorType()) &&
+		(q.ErrorMessage == "" || strings.Contains(r.errorMessage(), q.ErrorMessage)) &&
 		(!q.Waiting || r.Waiting() || r.AwaitsChildren() || r.Manual() && r.State == Scheduled) &&
 		(q.Parent == "" || q.Parent == r.ParentID() && (q.ParentTask == nil || r.Parent().Is(q.ParentTask))) &&
 		(!q.NoParent || r.Parent() == nil) &&
@@ -74,6 +77,11 @@ func (q *Query) Matches(r *Record) bool {
 		(q.ChangedBefore.IsZero() || r.Changed().Before(q.ChangedBefore)) &&
 		(q.EnqueuedFrom.IsZero() || !r.Enqueued.Before(q.EnqueuedFrom)) &&
 		(q.EnqueuedBefore.IsZero() || r.Enqueued.Before(q.EnqueuedBefore))
+}
+
+// SelectsByFailure reports whether the query has a condition that only failed, cancelled and expired tasks meet.
+func (q *Query) SelectsByFailure() bool {
+	return q.Reason != "" || q.ErrorType != "" || q.ErrorMessage != ""
 }
 
 // IDPrefix returns what the IDs of all selected tasks begin with.
@@ -101,6 +109,13 @@ func (r *Record) lastWorker() string {
 		return r.Attempts[n-1].WorkerID
 	}
 	return ""
+}
+
+func (r *Record) errorMessage() string {
+	if r.Outcome.Failure == nil || !RetryableStates.Has(r.State) {
+		return ""
+	}
+	return r.Outcome.Failure.Message
 }
 
 // Default reasons of cancelled and expired tasks, used if the outcome has no reason.

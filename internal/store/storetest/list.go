@@ -150,6 +150,11 @@ func listSearches(t T, b Backend) {
 		search(task.Query{Reason: "X"}, "order-1")
 		search(task.Query{Reason: task.ReasonTaskCancelled}, "order-3")
 		search(task.Query{Reason: task.ReasonTaskExpired}, "order-4")
+		search(task.Query{ErrorMessage: "hy"}, "order-1") // not the succeeded task, whose record has that text too
+		search(task.Query{ErrorMessage: "X"}, "order-2")
+		search(task.Query{ErrorMessage: "WHY"})
+		search(task.Query{ErrorMessage: "mm"}) // of an attempt
+		search(task.Query{ErrorMessage: "why", State: task.Queued})
 		search(task.Query{Worker: "w@10.0.0.1:9"}, "order.1")
 		search(task.Query{Worker: "w2", State: task.Queued}, "order-5")
 		search(task.Query{EnqueuedFrom: Epoch.Add(time.Minute)}, "order-5")

@@ -208,6 +208,8 @@ describe.each(["grpc", "http", "fake"] as const)("%s", (kind) => {
       [{ state: "queued" }, "a1"],
       [{ function: "soldOut", key: "k" }, "b1"],
       [{ reason: "SOLD_OUT" }, "b2,b1"],
+      [{ errorMessage: "ne left" }, "b2,b1"],
+      [{ errorMessage: "None left" }, ""],
       [{ idPrefix: "a" }, "a2,a1"],
       [{ metadata: { plan: "pro" } }, "a1"],
       [{ waiting: true }, "a2"],

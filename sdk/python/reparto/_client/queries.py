@@ -329,9 +329,9 @@ class _Queries(_Base):
                 "finished", which leaves out the others. The highest comes first.
             limit: At most so many. Default: all.
             previews: Include the beginning of each payload.
-            **filter: state, function, key, owner, worker_id, reason, id_prefix, enqueued_from,
-                enqueued_before, changed_before, metadata, waiting, parent_id, no_parent, manual;
-                see `TaskFilter`.
+            **filter: state, function, key, owner, worker_id, reason, error_type, error_message,
+                id_prefix, enqueued_from, enqueued_before, changed_before, metadata, waiting,
+                parent_id, no_parent, manual; see `TaskFilter`.
         """
         return items_of(self._list_pages(order, limit, previews, filter))
 

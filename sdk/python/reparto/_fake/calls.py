@@ -302,6 +302,7 @@ def _matches(record: Record, wanted: pb.TaskFilter) -> bool:
         and wanted.owner in ("", task.owner)
         and wanted.reason in ("", task.failure.reason)
         and wanted.error_type in ("", task.failure.reason and (task.failure.error_type or "-"))
+        and wanted.error_message in task.failure.message
         and wanted.worker_id in ("", *(attempt.worker_id for attempt in task.attempts[-1:]))
         and task.task_id.startswith(wanted.id_prefix)
         and enqueued >= wanted.enqueued_from.ToNanoseconds()

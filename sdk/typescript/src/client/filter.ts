@@ -24,6 +24,7 @@ export function filterOf(filter: Filter): TaskFilter {
     workerId: text("workerId"),
     reason: text("reason"),
     errorType: text("errorType"),
+    errorMessage: string("errorMessage", filter.errorMessage === undefined ? "" : filter.errorMessage, 8192),
     idPrefix: text("idPrefix"),
     enqueuedFrom: timestamp("enqueuedFrom", filter.enqueuedFrom),
     enqueuedBefore: timestamp("enqueuedBefore", filter.enqueuedBefore),

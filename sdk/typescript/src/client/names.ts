@@ -122,6 +122,7 @@ const FILTER: Names<Filter> = {
   workerId: true,
   reason: true,
   errorType: true,
+  errorMessage: true,
   idPrefix: true,
   enqueuedFrom: true,
   enqueuedBefore: true,

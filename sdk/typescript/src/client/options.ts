@@ -180,6 +180,8 @@ export interface Filter {
   reason?: Reason;
   /** The class of the handler's error, or "-" for failures without one. */
   errorType?: string;
+  /** Text that the message of the failure contains, in the same case. */
+  errorMessage?: string;
   idPrefix?: string;
   /** Enqueued at this time or later. */
   enqueuedFrom?: Date;

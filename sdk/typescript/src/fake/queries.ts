@@ -98,6 +98,7 @@ function matches(filter: TaskFilter, { task, awaited, finished, changedAt }: Ent
   const enqueued = timeMs(task.enqueueTime);
   return (
     equal.every(([wanted, actual]) => !wanted || wanted === actual) &&
+    (task.failure?.message ?? "").includes(filter.errorMessage) &&
     task.taskId.startsWith(filter.idPrefix) &&
     enqueued >= timeMs(filter.enqueuedFrom) &&
     (!filter.enqueuedBefore || enqueued < timeMs(filter.enqueuedBefore)) &&

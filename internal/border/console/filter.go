@@ -23,6 +23,7 @@ import (
 type filter struct {
 	ID, State, Function, Key, Reason, ErrorType, Owner, Worker, Metadata string
 	From, To, ChangedBefore                                              string
+	ErrorMessage, After, Waiting, Manual                                 string
 	Parent, NoParent, Children                                           string
 }
 
@@ -47,6 +48,10 @@ func (f *filter) parameters() []struct {
 		{"changed_before", "ChangedBefore", &f.ChangedBefore},
 		{"metadata", "Metadata", &f.Metadata},
 		{"error_type", "ErrorType", &f.ErrorType},
+		{"error_message", "ErrorMessage", &f.ErrorMessage},
+		{"after", "DependsOn", &f.After},
+		{"waiting", "OnlyWaiting", &f.Waiting},
+		{"manual", "OnlyManual", &f.Manual},
 		{"parent", "Parent", &f.Parent},
 		{"no_parent", "Children", &f.NoParent},
 		{"children", "ShowChildren", &f.Children},
@@ -118,7 +123,10 @@ func unfitForField(r rune) bool { return hidden(r) || unicode.IsControl(r) }
 
 // More reports whether a field is set that the form hides at first.
 func (f *filter) More() bool {
-	return f.Reason+f.Owner+f.Worker+f.From+f.To+f.ChangedBefore+f.Metadata+f.ErrorType+f.Parent != ""
+	inSight := filter{
+		ID: f.ID, State: f.State, Function: f.Function, Key: f.Key, NoParent: f.NoParent, Children: f.Children,
+	}
+	return *f != inSight
 }
 
 // path returns the list of the tasks that the filter selects.
@@ -158,12 +166,15 @@ func (f *filter) wire() (to *pb.TaskFilter, err error) {
 	to = &pb.TaskFilter{
 		State: pb.TaskState(pb.TaskState_value["TASK_STATE_"+f.State]), Function: f.Function, Owner: f.Owner, WorkerId: f.Worker,
 		Key: f.Key, Reason: f.Reason, ErrorType: f.ErrorType, IdPrefix: f.ID, ParentId: f.Parent,
+		ErrorMessage: f.ErrorMessage, After: f.After,
+		NoParent: f.NoParent != "", Waiting: f.Waiting != "", Manual: f.Manual != "",
 	}
-	if to.NoParent = f.NoParent != ""; to.NoParent && f.NoParent != "true" {
-		return nil, status.Errorf(codes.InvalidArgument, "no_parent is %q; give true, or leave it out", short(f.NoParent, 50))
-	}
-	if f.Children != "" && f.Children != "true" {
-		return nil, status.Errorf(codes.InvalidArgument, "children is %q; give true, or leave it out", short(f.Children, 50))
+	flags := []named{{"no_parent", f.NoParent}, {"children", f.Children}, {"waiting", f.Waiting}, {"manual", f.Manual}}
+	for _, flag := range flags {
+		if flag.Value != "" && flag.Value != "true" {
+			return nil, status.Errorf(codes.InvalidArgument,
+				"%s is %q; give true, or leave it out", flag.Name, short(flag.Value, 50))
+		}
 	}
 	if f.State != "" && to.State == 0 { // which would select all
 		return nil, status.Errorf(codes.InvalidArgument, "%q is no state", short(f.State, 50))
@@ -247,6 +258,10 @@ func (lc locale) conditions(f *filter) (all []named) {
 		}
 		if field.name == "no_parent" && value != "" {
 			value = lc.T["LeftOut"]
+		}
+		isFlag := field.name == "waiting" || field.name == "manual"
+		if isFlag && value != "" {
+			value = "✓"
 		}
 		if value != "" && field.name != "children" {
 			all = append(all, named{lc.T[field.word], short(value, 200)})

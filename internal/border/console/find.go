@@ -44,6 +44,7 @@ func (p *page) find() (any, error) {
 		{"Key", filter{Key: text}},
 		{"ErrorType", filter{ErrorType: text, State: "FAILED"}},
 		{"Reason", filter{Reason: text, State: "FAILED"}},
+		{"ErrorMessage", filter{ErrorMessage: text, State: "FAILED"}},
 	} {
 		tasks, more, err := p.findTasks(&kind.filter)
 		if err != nil {

@@ -4,10 +4,17 @@ package console
 var findWords = map[string]text{
 	"FindTask": {"Id, function, key or error", "Id, función, clave, error"},
 	"NothingFound": {
-		"Nothing was found. Give the beginning of an id, a function, or a whole key, type of error or reason.",
-		"No se ha encontrado nada. Escribe el principio de un id, una función, o una clave, un tipo de error o un motivo enteros.",
+		"Nothing was found. Give the beginning of an id, a function, a part of an error's message, " +
+			"or a whole key, type of error or reason. Calls are not stored, so they can't be found.",
+		"No se ha encontrado nada. Escribe el principio de un id, una función, parte del mensaje de un error, " +
+			"o una clave, un tipo de error o un motivo enteros. Las llamadas no se guardan, y no se pueden buscar.",
 	},
 	"ChangedBefore":  {"In this state since before (UTC)", "En este estado desde antes de (UTC)"},
+	"ErrorMessage":   {"Message contains", "El mensaje contiene"},
+	"OtherMessages":  {"Tasks with other messages: %s.", "Tareas con otros mensajes: %s."},
+	"DependsOn":      {"Depends on the task", "Depende de la tarea"},
+	"OnlyWaiting":    {"Waits for other tasks or an answer", "Espera otras tareas o una respuesta"},
+	"OnlyManual":     {"Is a manual task", "Es una tarea manual"},
 	"AllThatMatch":   {"All that match", "Todas las que coinciden"},
 	"SearchGoesOn":   {"Nothing among the newest tasks.", "Nada entre las tareas más recientes."},
 	"ContinueSearch": {"Search further", "Seguir buscando"},

@@ -3,6 +3,7 @@ package console
 import (
 	"net/http"
 	"net/url"
+	"strings"
 	"testing"
 
 	"google.golang.org/protobuf/proto"
@@ -46,5 +47,27 @@ func TestFilter_NextSearch_KeepsEachCondition(t *testing.T) {
 	got, want := selectedBy(t, s.fieldsOfForm(page, "tasks")), selectedBy(t, wholeFilter.query())
 	if !proto.Equal(got, want) {
 		t.Errorf("the form selects %v, want %v", got, want)
+	}
+}
+
+func TestFilter_TimeOfASharedLink_GetsAnInputThatABrowserKeeps(t *testing.T) {
+	s := open(t, memory.New(), nil)
+	for given, want := range map[string]string{
+		"2027-01-31T18:00:00Z":        `type="datetime-local" value="2027-01-31T18:00:00"`,
+		"2027-01-31 18:00 +01:00":     `type="datetime-local" value="2027-01-31T17:00:00"`,
+		"2027-01-31":                  `type="datetime-local" value="2027-01-31T00:00:00"`,
+		"2027-01-31T18:00:00.25Z":     `type="datetime-local" value="2027-01-31T18:00:00.25"`,
+		"2027-01-31T18:00:00.000001Z": `type="text" value="2027-01-31T18:00:00.000001Z"`,
+	} {
+		for _, name := range []string{"from", "to", "changed_before"} {
+			query := url.Values{name: {given}, "children": {"true"}}
+			_, _, page := s.get("tasks?" + query.Encode())
+			if !strings.Contains(page, `name="`+name+`" `+want) {
+				t.Errorf("%s=%s: the page has no input with %s", name, given, want)
+			}
+			if got := selectedBy(t, s.fieldsOfForm(page, "tasks")); !proto.Equal(got, selectedBy(t, query)) {
+				t.Errorf("%s=%s: the next search selects %v", name, given, got)
+			}
+		}
 	}
 }

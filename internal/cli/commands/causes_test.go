@@ -65,7 +65,7 @@ func TestRetryAll_SomeWereCancelledByHand_CountsThem(t *testing.T) {
 	b.want(t, cli.Failed, `.*`, "enqueue", "--wait", "sum", "no number")
 	b.want(t, cli.OK, `.*`, "enqueue", "--id=unwanted", "--delay=1h", "sum", "1")
 	b.want(t, cli.OK, `.*`, "cancel", "unwanted")
-	b.want(t, cli.OK, `1 task would be queued again\n`, "retry", "--all", "--state=failed", "--dry-run")
+	b.want(t, cli.OK, `1 task would be queued again\n`+countedHint, "retry", "--all", "--state=failed", "--dry-run")
 	const want = `2 tasks queued again\nincluded: 1 task that was cancelled by hand.*`
 	b.want(t, cli.OK, want, "retry", "--all", "--function=sum")
 }

@@ -51,7 +51,8 @@ func (f *filterFlags) addTo(cmd *cobra.Command, balancer *cli.Peer, states ...cl
 	s.StringVar(&f.prefix, "id-prefix", "", "only tasks whose id begins like this")
 	s.DurationVar(&f.newer, "newer-than", 0, "only tasks that were enqueued within this time")
 	s.DurationVar(&f.older, "older-than", 0, "only tasks that were enqueued before this time")
-	s.Var(&f.changedBefore, "changed-before", "only tasks that have been in their state since before this time")
+	s.Var(&f.changedBefore, "changed-before", "only tasks that have been in their state since before this time; "+
+		"--newer-than and --older-than then count back from it")
 	s.BoolVar(&f.waiting, "waiting", false, "only tasks that wait for other tasks or for an answer")
 	s.StringVar(&f.after, "after", "", "only the dependents of the task with this id")
 	s.StringVar(&f.parent, "parent", "", "only the children of the task with this id")
@@ -72,11 +73,12 @@ func (f *filterFlags) filter() client.Filter {
 		ParentID: f.parent, NoParent: f.noParent, Manual: f.manual, ChangedBefore: time.Time(f.changedBefore),
 		ErrorMessage: f.errorMessage,
 	}
+	now := cmp.Or(to.ChangedBefore, time.Now()) // so that a command selects what its dry run has counted
 	if f.newer > 0 {
-		to.From = time.Now().Add(-f.newer)
+		to.From = now.Add(-f.newer)
 	}
 	if f.older > 0 {
-		to.Before = time.Now().Add(-f.older)
+		to.Before = now.Add(-f.older)
 	}
 	return to
 }
@@ -187,7 +189,15 @@ func withAll(cmd *cobra.Command, c *caller, done string, change func(*client.Cli
 			cmd.PrintErrln("REPARTO_METADATA is for new tasks and selects none; --metadata does")
 		}
 		return c.with(cmd, func(ctx context.Context) error {
-			r, err := change(c.client, ctx, f.filter(), o)
+			filter := f.filter()
+			counted, err := c.timeOfCount(ctx, filter, o)
+			if err != nil {
+				return err
+			}
+			r, err := change(c.client, ctx, filter, o)
+			if err == nil && r.Matched > 0 && !counted.IsZero() {
+				defer c.noteCounted(counted)
+			}
 			defer c.noteDependents(cmd.Flags(), r.Dependents, o.DryRun)
 			if r.Dependencies > 0 {
 				c.notef("included: %s that must run first", display.Count(int(r.Dependencies), "dependency", "dependencies"))

@@ -3,6 +3,7 @@ package commands
 import (
 	"context"
 	"errors"
+	"regexp"
 	"testing"
 	"time"
 
@@ -20,10 +21,10 @@ func TestRetryAll_Reason_RetriesOnlyMatchingTasks(t *testing.T) {
 	}})
 	b.want(t, cli.Failed, `.*`, "enqueue", "--wait", "--metadata", "shop=7", "pick", "RED", "RED", "BLUE")
 	fixed = true
-	b.want(t, cli.OK, `2 tasks would be queued again\n`, "retry", "--all", "--reason", "RED", "--dry-run")
+	b.want(t, cli.OK, `2 tasks would be queued again\n`+countedHint, "retry", "--all", "--reason", "RED", "--dry-run")
 	b.want(t, cli.OK, `ID [^\n]*\n\S+ +pick +FAILED [^\n]*\n`, "list", "--reason", "BLUE", "--newer-than", "1h", "--metadata", "shop=7", "--worker", "w1", "--wide")
 	b.want(t, cli.OK, `2 tasks queued again\n`, "retry", "--all", "--reason", "RED")
-	b.want(t, cli.OK, `1 task would be queued again\n`, "retry", "--all", "--function", "pick", "--state", "failed", "--dry-run")
+	b.want(t, cli.OK, `1 task would be queued again\n`+countedHint, "retry", "--all", "--function", "pick", "--state", "failed", "--dry-run")
 	b.want(t, cli.OK, `\{"matched":0,"changed":0\}\n|\{\}\n`, "cancel", "--all", "--older-than", "1h", "--output", "json")
 	b.want(t, cli.Usage, `.*--all needs a filter.*`, "retry", "--all")
 	b.want(t, cli.Usage, `.*--reason needs --all.*`, "retry", "--reason", "RED")
@@ -46,6 +47,33 @@ func TestRetryAll_ErrorMessage_SelectsTasksWhoseMessageContainsIt(t *testing.T) 
 		return nil, worker.Fail("REFUSED", errors.New(string(task.Payload)))
 	}})
 	b.want(t, cli.Failed, `.*`, "enqueue", "--wait", "pay", "HTTP 503", "HTTP 503", "HTTP 402 card declined")
-	b.want(t, cli.OK, `1 task would be queued again\n`, "retry", "--all", "--error-message", "402 card", "--dry-run")
+	b.want(t, cli.OK, `1 task would be queued again\n`+countedHint, "retry", "--all", "--error-message", "402 card", "--dry-run")
 	b.want(t, cli.OK, `2 tasks queued again\n`, "retry", "--all", "--error-message", "HTTP 503")
+}
+
+// countedHint matches the last line of a dry run that has found tasks.
+const countedHint = `to change only these, repeat the command with (--changed-before=\S+) in place of the dry run\n`
+
+func TestDryRun_AdvisedFlag_LeavesTasksThatHaveComeToMatch(t *testing.T) {
+	b := startBalancer(t, nil)
+	b.want(t, cli.OK, `.*`, "enqueue", "--id=early", "--delay=1h", "f", "1")
+	b.want(t, cli.OK, `.*`, "enqueue", "--id=late", "--delay=1h", "f", "1")
+	b.want(t, cli.OK, `.*`, "cancel", "early")
+	_, out, errs := b.asked(t, "", "delete", "--all", "--state=cancelled", "--dry-run")
+	advice := regexp.MustCompile(`^1 task would be deleted\n` + countedHint + `$`).FindStringSubmatch(out + errs)
+	if advice == nil {
+		t.Fatalf("the dry run prints %s%s", out, errs)
+	}
+	b.want(t, cli.OK, `.*`, "cancel", "late")
+	b.want(t, cli.OK, `1 task would be deleted\n`, "delete", "--all", "--state=cancelled", advice[1], "--dry-run")
+	b.want(t, cli.OK, `1 task deleted\n`, "delete", "--all", "--state=cancelled", advice[1])
+	b.want(t, cli.OK, `ID [^\n]*\nlate [^\n]*\n`, "list")
+}
+
+func TestFilter_ChangedBefore_AgesCountBackFromIt(t *testing.T) {
+	b := startBalancer(t, nil)
+	b.want(t, cli.OK, `.*`, "enqueue", "--id=a", "--delay=1h", "f", "1")
+	inADay := "--changed-before=" + time.Now().Add(24*time.Hour).Format(time.RFC3339)
+	b.want(t, cli.OK, `0 tasks cancelled\n`, "cancel", "--all", "--newer-than=1h", inADay)
+	b.want(t, cli.OK, `1 task cancelled\n`, "cancel", "--all", "--older-than=1h", inADay)
 }

@@ -19,7 +19,7 @@ func TestReschedule_OneOrAll_GetTheNewTime(t *testing.T) {
 
 	const leftOut = `left out: 1 task with more.*reparto run-now ID says why\n`
 	b.want(t, cli.OK, `0 tasks queued\n`, "run-now", "--all", "--function", "unserved", "--retries-only")
-	b.want(t, cli.OK, `2 tasks would be queued\n`+leftOut, "run-now", "--all", "--function", "unserved", "--dry-run")
+	b.want(t, cli.OK, `2 tasks would be queued\n`+leftOut+countedHint, "run-now", "--all", "--function", "unserved", "--dry-run")
 	b.want(t, cli.OK, `2 tasks moved\n`, "reschedule", "--all", "--id-prefix", "t-", "--delay", "0s")
 	b.want(t, cli.OK, `t-3 QUEUED.*`, "explain", "t-3")
 }

@@ -44,7 +44,7 @@ func TestRetryAll_ManyDependentsAreLeft_PrintedCommandContinuesOnlyThose(t *test
 		t.Fatal(err, said)
 	}
 	b.want(t, cli.OK, `ID [^\n]*\n(\w+-0 [^\n]*\n){2}`, "list", "--state", "cancelled")
-	b.want(t, cli.OK, `1 task would be queued again\nincluded: 1 dependency that must run first\n`, "retry", "--all", "--id-prefix", "second-0", "--dry-run")
+	b.want(t, cli.OK, `1 task would be queued again\nincluded: 1 dependency that must run first\n`+countedHint, "retry", "--all", "--id-prefix", "second-0", "--dry-run")
 	b.want(t, cli.Usage, `.*--after is empty.*`, "cancel", "--all", "--function", "absent", "--after", "")
 }
 

@@ -63,7 +63,7 @@ func TestDelete_ByIDOrFilter_RemovesOnlyFinishedTasks(t *testing.T) {
 	if code, _, note := b.asked(t, "", "delete", "d"); code != cli.Failed || !strings.Contains(note, "cancel it first") {
 		t.Errorf("a waiting task: exit code %d, %q", code, note)
 	}
-	b.want(t, cli.OK, `1 task would be deleted\n`, "delete", "--all", "--key", "0", "--dry-run")
+	b.want(t, cli.OK, `1 task would be deleted\n`+countedHint, "delete", "--all", "--key", "0", "--dry-run")
 	b.want(t, cli.OK, `1 task deleted\n`, "delete", "--all", "--key", "0")
 	b.want(t, cli.OK, `\{"task_id":"c","deleted":true\}\n`, "delete", "--output", "json", "c")
 	if _, out, _ := b.asked(t, "", "list"); firstColumn(out) != "dab" {

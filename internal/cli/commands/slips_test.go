@@ -33,7 +33,7 @@ func TestAll_FilterThatWouldBeDropped_IsRefusedByName(t *testing.T) {
 			b.want(t, cli.Usage, `.*`+name+`.*`, slices.Concat(command, []string{"--all", "--no-parent"}, slip)...)
 		}
 	}
-	b.want(t, cli.OK, `1 task would be cancelled\n`, "cancel", "--all", "--key=b", "--key=b",
+	b.want(t, cli.OK, `1 task would be cancelled\n`+countedHint, "cancel", "--all", "--key=b", "--key=b",
 		"--newer-than=1h", "--newer-than=60m", "--older-than=0", "--dry-run=false", "--dry-run")
 	t.Setenv("REPARTO_OWNER", "")
 	b.want(t, cli.Usage, `.*REPARTO_OWNER is empty.*`, "cancel", "--all", "--function=f")
@@ -56,7 +56,7 @@ func TestDryRun_ThatWouldBeIgnored_IsRefused(t *testing.T) {
 		}
 		b.want(t, cli.Usage, `.*REPARTO_DRY_RUN is set.*`, slices.Concat(command, []string{"t"})...)
 	}
-	b.want(t, cli.OK, `1 task would be cancelled\n`, "cancel", "--all", "--function=f")
+	b.want(t, cli.OK, `1 task would be cancelled\n`+countedHint, "cancel", "--all", "--function=f")
 	t.Setenv("REPARTO_DRY_RUN", "0")
 	b.want(t, cli.OK, `t SUCCEEDED\n`, "answer", "t", "yes")
 }

@@ -1,6 +1,8 @@
 package console
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"net/http"
@@ -9,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 )
 
@@ -16,41 +19,142 @@ import (
 type action struct {
 	request
 	locale
-	api *clients
+	api     *clients
+	subject subject
 }
 
-// action serves a form. do makes the change, and returns the path to go to, with a notice
-// among its query.
-func (c *Console) action(path string, do func(*action) (next string, err error)) {
+// outcome is the page that follows a form, with its notice.
+type outcome struct {
+	next   string
+	notice notice
+}
+
+// done returns to the subject's page, with a notice that names the subject.
+func (a *action) done(word string) outcome {
+	return outcome{a.subject.page, notice{Text: fmt.Sprintf(a.T[word], a.subject.name)}}
+}
+
+// Errors for a form whose subject is not what its page showed.
+var (
+	errOutdated = status.Error(codes.Aborted, "the subject has changed since its page was shown")
+	errGone     = status.Error(codes.NotFound, "the subject is gone since its page was shown")
+)
+
+// changeTime limits a change. A browser that disconnects does not end it: the second click of a double click does
+// that, and then waits for the outcome of the first.
+const changeTime = formTime + 2*bulkTime
+
+// action serves a form. It calls do only if the subject is as the form's page showed it, and only once for the copies
+// of a form. If do fails after a part of the change, the notice of its outcome says what was done.
+func (c *Console) action(path string, about func(*action) subject, do func(*action) (outcome, error)) {
 	c.routes.HandleFunc("POST "+path, func(w http.ResponseWriter, r *http.Request) {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), changeTime)
+		defer cancel()
+		r = r.WithContext(ctx)
 		p, err := c.open(r)
-		if err == nil {
-			err = r.ParseForm()
-			_ = http.NewResponseController(w).SetReadDeadline(time.Time{}) // as in stream: a change may take long
-		}
-		if err == nil {
-			err = refuseDryRun(r)
-		}
-		var next string
-		if err == nil {
-			next, err = do(&action{p.request, p.locale, p.api})
-		}
-		c.o.Log.Info("console: "+short(strings.TrimPrefix(r.URL.Path, "/console/"), 200), "form", logged(r.PostForm), "principal", p.Caller.GetName(), "remote", r.RemoteAddr, "code", status.Code(err).String(),
-			"member", p.Caller.GetMember())
-		if err != nil {
-			p.fail(w, err)
+		if status.Code(err) == codes.Unauthenticated {
+			c.logForm(p, err)
+			signInAgain(w, p)
 			return
 		}
-		redirect(w, r, next)
+		if err == nil {
+			err = readForm(w, r)
+		}
+		a := &action{request: p.request, locale: p.locale, api: p.api}
+		var result outcome
+		if err == nil {
+			a.subject = about(a)
+			result, err = c.once(a, identifyForm(r, p.Caller.GetName()), do)
+		}
+		c.logForm(p, err)
+		c.answerForm(w, p, a.subject, result, err)
 	})
 }
 
-// logged returns the fields of a form for the log: without payloads and answers, and of metadata only the size.
+func readForm(w http.ResponseWriter, r *http.Request) error {
+	err := r.ParseForm()
+	_ = http.NewResponseController(w).SetReadDeadline(time.Time{}) // as in stream: a change may take long
+	if err != nil {
+		return err
+	}
+	return refuseDryRun(r)
+}
+
+// once makes the change of a form, or returns the outcome that a copy of the form has had. A program that sends no
+// ticket and no version gets neither check.
+func (c *Console) once(a *action, id formID, do func(*action) (outcome, error)) (outcome, error) {
+	release, err := c.turns.take(a.r.Context(), a.subject.word+a.subject.page)
+	if err != nil {
+		return outcome{}, status.FromContextError(err).Err()
+	}
+	defer release()
+	if earlier, ok := c.receipts.find(id); ok {
+		return earlier, nil
+	}
+	if err := a.checkShown(); err != nil {
+		return outcome{}, err
+	}
+	result, err := do(a)
+	if err == nil && a.r.PostFormValue("ticket") != "" {
+		c.receipts.add(id, result)
+	}
+	return result, err
+}
+
+// checkShown compares the subject with what the form's page showed.
+func (a *action) checkShown() error {
+	shown := a.r.PostFormValue("shown")
+	if shown == "" || a.subject.version == nil {
+		return nil
+	}
+	version, err := a.subject.version()
+	switch {
+	case status.Code(err) == codes.NotFound:
+		return errGone
+	case err == nil && version != shown:
+		return errOutdated
+	}
+	return err
+}
+
+func (c *Console) answerForm(w http.ResponseWriter, p *page, s subject, result outcome, err error) {
+	var wrong *fieldError
+	switch {
+	case err == nil:
+		redirectWith(w, p.r, result.next, result.notice)
+	case errors.Is(err, errOutdated):
+		redirectWith(w, p.r, s.page, notice{Text: fmt.Sprintf(p.T["Outdated"], s.describe(p.locale)), Warns: true})
+	case errors.Is(err, errGone):
+		redirectWith(w, p.r, s.list, notice{Text: fmt.Sprintf(p.T["Gone"], s.describe(p.locale)), Warns: true})
+	case errors.As(err, &wrong):
+		c.showAgain(w, p.r, s, wrong)
+	default:
+		p.Notice = result.notice
+		p.fail(w, err)
+	}
+}
+
+// signInAgain answers a form whose session has ended. After the sign-in, the user is back at the page of the form.
+func signInAgain(w http.ResponseWriter, p *page) {
+	p.r.Body = http.MaxBytesReader(w, p.r.Body, maxForm) // anybody may send this form
+	next := "/console/signin?back=" + url.QueryEscape(back(p.r, "/console/"))
+	redirectWith(w, p.r, next, notice{Text: p.T["SessionEnded"], Warns: true})
+}
+
+func (c *Console) logForm(p *page, err error) {
+	c.o.Log.Info("console: "+short(strings.TrimPrefix(p.r.URL.Path, "/console/"), 200), "form", logged(p.r.PostForm),
+		"principal", p.Caller.GetName(), "remote", p.r.RemoteAddr, "code", status.Code(err).String(),
+		"member", p.Caller.GetMember())
+}
+
+// logged returns the fields of a form for the log: without payloads, answers and versions, and of metadata only the size.
 func logged(form url.Values) string {
 	form = maps.Clone(form)
 	delete(form, "payload")
 	delete(form, "answer")
-	delete(form, "back")
+	maps.DeleteFunc(form, func(name string, _ []string) bool {
+		return slices.Contains(carriedFields, name) || strings.HasPrefix(name, "shown-")
+	})
 	if pairs, ok := form["metadata"]; ok {
 		form.Set("metadata", fmt.Sprintf("%d bytes", len(strings.Join(pairs, ""))))
 	}

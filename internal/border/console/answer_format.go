@@ -67,7 +67,7 @@ func (a *action) approval(id, text string) ([]byte, error) {
 	}
 	result, problem := formatOf(t).approval(text)
 	if problem != "" && t.GetFinishTime() == nil {
-		return nil, status.Error(codes.InvalidArgument, a.T[problem])
+		return nil, &fieldError{"answer", a.T[problem]}
 	}
 	return []byte(result), nil
 }

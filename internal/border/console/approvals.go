@@ -10,7 +10,6 @@ import (
 	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/api/auth"
-	"reparto/internal/text/parse"
 	"reparto/internal/wire/runs"
 )
 
@@ -19,6 +18,7 @@ const questionsPerPage = 20
 // question is a manual task that waits for its answer, in the template "questions".
 type question struct {
 	ID, Name, Function, Times string
+	Shown                     string   // its taskVersion
 	Payload                   *content // nil if the caller may not see it
 	MayAnswer                 bool
 	Format                    answerFormat
@@ -68,7 +68,7 @@ func (p *page) questions(ids []string) (all []question, _ error) {
 			ID: id, Name: id, Function: t.GetFunction(), MayAnswer: p.May.Administer || auth.Matches(p.Caller.GetAnswer(), t.GetFunction()),
 			Times: fmt.Sprintf(p.T["AskedAndExpires"], p.duration(p.now().Sub(t.GetEnqueueTime().AsTime())), p.duration(t.GetExpireTime().AsTime().Sub(p.now()))),
 		}
-		q.Format = formatOf(t)
+		q.Format, q.Shown = formatOf(t), taskVersion(t)
 		if t.GetParentId() != "" {
 			q.Name = t.GetParentId() + " › " + t.GetChildName()
 		}
@@ -81,20 +81,23 @@ func (p *page) questions(ids []string) (all []question, _ error) {
 }
 
 // answer gives a manual task the form's text as its result, or as the message of its rejection.
-func (a *action) answer() (next string, err error) {
-	req := &pb.AnswerTaskRequest{TaskId: parse.FromSegment(a.r.PathValue("id"))}
-	text, notice := strings.ReplaceAll(a.r.PostFormValue("answer"), "\r\n", "\n"), "HasApproved"
+func (a *action) answer() (outcome, error) {
+	req := &pb.AnswerTaskRequest{TaskId: a.subject.name}
+	text, word := strings.ReplaceAll(a.r.PostFormValue("answer"), "\r\n", "\n"), "HasApproved"
 	switch do := a.r.PostFormValue("do"); do {
 	case "approve":
-		req.Result, err = a.approval(req.GetTaskId(), text)
+		result, err := a.approval(req.GetTaskId(), text)
 		if err != nil {
-			return "", err
+			return outcome{}, err
 		}
+		req.Result = result
 	case "reject":
-		req.Failure, notice = &pb.Failure{Reason: string(reason.Rejected), Message: text}, "HasRejected"
+		req.Failure, word = &pb.Failure{Reason: string(reason.Rejected), Message: text}, "HasRejected"
 	default:
-		return "", status.Errorf(codes.InvalidArgument, "%q is no answer; give approve or reject", short(do, 20))
+		return outcome{}, status.Errorf(codes.InvalidArgument, "%q is no answer; give approve or reject", short(do, 20))
 	}
-	_, err = a.api.tasks.AnswerTask(a.r.Context(), req)
-	return withParameter(back(a.r, taskPath(req.GetTaskId())), "notice", notice), err
+	if _, err := a.api.tasks.AnswerTask(a.r.Context(), req); err != nil {
+		return outcome{}, err
+	}
+	return a.done(word), nil
 }

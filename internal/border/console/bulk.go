@@ -7,11 +7,6 @@ import (
 	"strconv"
 	"strings"
 	"time"
-
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
-
-	pb "reparto/gen/reparto/v1"
 )
 
 // bulkPath returns the page that counts the tasks before it offers to change them.
@@ -21,6 +16,9 @@ func bulkPath(do string, f *filter) string {
 	return "/console/bulk?" + query.Encode()
 }
 
+// noticeOf are the notices after a change, by the form's action.
+var noticeOf = map[string]string{"retry": "HasRetried", "cancel": "HasCancelled", "delete": "HasDeleted"}
+
 // bulkData is the data of the template "bulk".
 type bulkData struct {
 	Conditions              []named
@@ -28,70 +26,64 @@ type bulkData struct {
 	Sentence, Confirm, Back string
 	Nothing, Next           string // if no task was found
 	LeftOut                 string
-	Hidden                  []named // fields of the form
+	// Cancelled says how many tasks of a retry were cancelled, and OnlyFailed leads to the retry without them.
+	Cancelled, OnlyFailed string
+	// Shown is the number of all tasks that the page has counted; empty if the time was too short for that.
+	Shown  string
+	Hidden []named // fields of the form
+}
+
+// asOf returns the filter without the tasks that have come to match it after a time.
+func (f *filter) asOf(counted time.Time, do string) (*filter, error) {
+	if !f.Any() { // the balancer must refuse it
+		return f, nil
+	}
+	pinned := *f
+	bounds := []*string{&pinned.To}
+	if do != "cancel" || f.State != "" || f.Worker != "" { // or a task that has started since still belongs to it
+		bounds = append(bounds, &pinned.ChangedBefore)
+	}
+	for _, bound := range bounds {
+		given, err := parseTime(*bound)
+		if err != nil {
+			return nil, err
+		}
+		if given == nil || given.AsTime().After(counted) {
+			*bound = counted.UTC().Format(time.RFC3339Nano)
+		}
+	}
+	return &pinned, nil
 }
 
 func (p *page) dryRun() (any, error) {
-	f := p.filter()
-	do := p.r.FormValue("do")
-	n, rest, err := p.api.bulk(do, f, true)
+	f, do := p.filter(), p.r.FormValue("do")
+	pinned, err := f.asOf(p.now(), do)
 	if err != nil {
 		return nil, err
 	}
-	count := p.number(n.matched)
-	if rest != "" {
-		count = fmt.Sprintf(p.T["AtLeast"], count)
+	n, rest, err := p.api.bulk(do, pinned, true)
+	if err != nil {
+		return nil, err
 	}
-	d := &bulkData{Conditions: p.conditions(f), Matched: n.matched + n.runs, Back: f.path()}
-	if f.NoParent == "" {
-		d.Back = f.withChildren().path()
-	}
+	d := &bulkData{Conditions: p.conditions(f), Matched: n.matched + n.runs, Back: f.listPath(), LeftOut: p.leftOut(n)}
 	d.Nothing, d.Next = p.nothing(rest, "NothingToChange"), p.next(rest)
-	if n.ordered > 0 {
-		d.LeftOut = fmt.Sprintf(p.T["LeftOutOrdered"], p.number(n.ordered))
+	d.Sentence, d.Confirm = p.question(do, n, rest == "")
+	if rest == "" {
+		d.Shown = strconv.FormatInt(n.total(), 10)
 	}
-	if n.refused > 0 {
-		d.LeftOut = strings.TrimSpace(d.LeftOut + " " + fmt.Sprintf(p.T["LeftOutRefused"], p.number(n.refused)))
-	}
-	if n.cleanUps > 0 {
-		d.LeftOut = strings.TrimSpace(d.LeftOut + " " + fmt.Sprintf(p.T["LeftOutCleanUps"], p.number(n.cleanUps)))
-	}
-	if n.left > 0 {
-		d.LeftOut = strings.TrimSpace(d.LeftOut + " " + fmt.Sprintf(p.T["LeftOutDependents"], p.number(n.left)))
-	}
-	if n.needed > 0 {
-		d.LeftOut = fmt.Sprintf(p.T["LeftOutNeeded"], p.number(n.needed))
-	}
-	if n.spared > 0 {
-		d.LeftOut = strings.TrimSpace(d.LeftOut + " " + fmt.Sprintf(p.T["SparedCleanUps"], p.number(n.spared)))
-	}
-	if n.forbidden > 0 {
-		d.LeftOut = strings.TrimSpace(d.LeftOut + " " + fmt.Sprintf(p.T["LeftOutForbidden"], p.number(n.forbidden)))
-	}
-	switch do {
-	case "retry":
-		d.Sentence, d.Confirm = fmt.Sprintf(p.T["WouldRetry"], count), p.T["RetryThem"]
-		if n.dependencies > 0 {
-			d.Sentence += " " + fmt.Sprintf(p.T["AlsoDependencies"], p.number(n.dependencies))
+	if do == "retry" && f.State == "" {
+		if d.Cancelled, err = p.cancelledAmong(*pinned); err != nil {
+			return nil, err
 		}
-		if n.runs > 0 {
-			d.Sentence = p.aboutRuns(n, d.Sentence)
-		}
-		if n.dependents > 0 {
-			d.Confirm = fmt.Sprintf(p.T["RetryThemAndDependents"], p.number(n.dependents))
-		}
-	case "delete":
-		d.Sentence, d.Confirm = fmt.Sprintf(p.T["WouldDelete"], count), p.T["DeleteThem"]
-	default:
-		d.Sentence, d.Confirm = fmt.Sprintf(p.T["WouldCancel"], count), p.T["CancelThem"]
+		failed := *f
+		failed.State = "FAILED"
+		d.OnlyFailed = bulkPath(do, &failed)
 	}
 	query := f.query()
 	query.Set("do", do)
+	query.Set("counted_at", p.now().UTC().Format(time.RFC3339Nano))
 	if token := p.r.FormValue("page"); token != "" {
 		query.Set("page", token)
-	}
-	if f.To == "" { // tasks that arrive after the count are not changed
-		query.Set("to", time.Now().UTC().Format(time.RFC3339Nano))
 	}
 	for _, name := range slices.Sorted(maps.Keys(query)) {
 		d.Hidden = append(d.Hidden, named{name, query.Get(name)})
@@ -99,110 +91,142 @@ func (p *page) dryRun() (any, error) {
 	return d, nil
 }
 
-func (a *action) changeAll() (next string, err error) {
+// listPath returns the list that shows all tasks of a change.
+func (f *filter) listPath() string {
+	if f.NoParent == "" {
+		return f.withChildren().path()
+	}
+	return f.path()
+}
+
+// question returns the sentence that says what a change would do, and the text of the button that confirms it.
+func (lc locale) question(do string, n bulkCounts, exact bool) (sentence, confirm string) {
+	count := lc.number(n.matched)
+	if !exact {
+		count = fmt.Sprintf(lc.T["AtLeast"], count)
+	}
+	switch do {
+	case "delete":
+		return fmt.Sprintf(lc.T["WouldDelete"], count), lc.T["DeleteThem"]
+	case "cancel":
+		return fmt.Sprintf(lc.T["WouldCancel"], count), lc.T["CancelThem"]
+	}
+	sentence, confirm = fmt.Sprintf(lc.T["WouldRetry"], count), lc.T["RetryThem"]
+	if n.dependencies > 0 {
+		sentence += " " + fmt.Sprintf(lc.T["AlsoDependencies"], lc.number(n.dependencies))
+	}
+	if n.runs > 0 {
+		sentence = lc.aboutRuns(n, sentence)
+	}
+	if n.dependents > 0 {
+		confirm = fmt.Sprintf(lc.T["RetryThemAndDependents"], lc.number(n.dependents))
+	}
+	return sentence, confirm
+}
+
+// cancelledAmong says how many cancelled tasks the retry of a filter includes; empty if there is none.
+func (p *page) cancelledAmong(f filter) (string, error) {
+	f.State = "CANCELLED"
+	n, rest, err := p.api.bulkCalls("retry", &f, "", true)
+	if err != nil || n.matched == 0 && rest == "" {
+		return "", err
+	}
+	return fmt.Sprintf(p.T["WereCancelled"], p.bound(n.matched, rest == "")), nil
+}
+
+// leftOut says which tasks a change leaves out, and why.
+func (lc locale) leftOut(n bulkCounts) string {
+	var sentences []string
+	for _, kind := range []struct {
+		word  string
+		tasks int64
+	}{
+		{"LeftOutOrdered", n.ordered},
+		{"LeftOutRefused", n.refused},
+		{"LeftOutCleanUps", n.cleanUps},
+		{"LeftOutDependents", n.left},
+		{"LeftOutNeeded", n.needed},
+		{"SparedCleanUps", n.spared},
+		{"LeftOutForbidden", n.forbidden},
+	} {
+		if kind.tasks > 0 {
+			sentences = append(sentences, fmt.Sprintf(lc.T[kind.word], lc.number(kind.tasks)))
+		}
+	}
+	return strings.Join(sentences, " ")
+}
+
+// changeAll changes the tasks that the page of the form has counted.
+func (a *action) changeAll() (outcome, error) {
 	f, do := a.filter(), a.r.PostFormValue("do")
-	n, rest, err := a.api.bulk(do, f, false)
-	next = tasksPath(f.Function, "")
+	pinned, err := a.counted(f, do)
+	if err != nil {
+		return outcome{}, err
+	}
+	n, rest, err := a.api.bulk(do, pinned, false)
+	if err != nil && n.changed == 0 {
+		return outcome{}, err
+	}
+	result := outcome{f.listPath(), a.bulkNotice(do, f, n)}
+	if rest != "" || n.moreRuns {
+		result.next = bulkPath(do, f)
+		result.notice.Text += " " + a.T["MoreRemain"]
+	}
 	if rest != "" {
-		next = withParameter(withParameter(bulkPath(do, f), "page", rest), "more", "1")
+		result.next = withParameter(result.next, "page", rest)
 	}
-	if rest == "" && n.moreRuns {
-		next = withParameter(bulkPath(do, f), "more", "1")
+	if leftOut := a.leftOut(n); leftOut != "" {
+		result.notice.Text += " " + leftOut
+		result.notice.Warns = true
 	}
-	if left := n.ordered + n.refused + n.cleanUps + n.left + n.needed + n.spared + n.forbidden; left > 0 {
-		next = withParameter(next, "left", strconv.FormatInt(left, 10))
-	}
-	return withNotice(next, noticeOf[do], n.changed), err
+	return result, err
 }
 
-// Limits of a change of many tasks.
-const (
-	bulkTime   = 30 * time.Second
-	dryRunTime = time.Second
-)
-
-// bulkCounts are the sums of the responses to a change of many tasks.
-type bulkCounts struct {
-	matched, changed, ordered, refused, cleanUps, dependents, dependencies, left, needed int64
-	// spared counts the clean-ups that are not cancelled or deleted, and forbidden what the caller may not remove.
-	spared, forbidden int64
-	// runs counts the runs that are retried for their children. moreRuns means that there may be others.
-	runs, children int64
-	moreRuns       bool
-}
-
-// bulk is bulkCalls, and for a retry also retries the runs of the children that match.
-func (cl *clients) bulk(do string, f *filter, dry bool) (n bulkCounts, rest string, err error) {
-	if err := cl.checkSelection(f); err != nil {
-		return n, "", err
+// counted returns the filter of the tasks that the page of the form has counted. It returns errOutdated if the change
+// would still take more, such as a new dependent of a task that it retries.
+func (a *action) counted(f *filter, do string) (*filter, error) {
+	if err := a.checkSelection(f); err != nil {
+		return nil, err
 	}
-	if do != "retry" || f.NoParent != "" || !f.Any() || cl.r.FormValue("page") != "" {
-		return cl.bulkCalls(do, f, dry)
-	}
-	found, err := cl.failedRuns(f) // first, since a task that is retried may fail again at once
+	counted, err := parseTime(a.r.PostFormValue("counted_at"))
 	if err != nil {
-		return n, "", err
+		return nil, err
 	}
-	if n, rest, err = cl.bulkCalls(do, f, dry); err != nil {
-		return n, "", err
+	if counted == nil { // a program has sent the form
+		return f, nil
 	}
-	n.runs, n.children, n.moreRuns = int64(len(found.roots)), found.children, found.more
-	n.refused = max(0, n.refused-found.children-found.covered)
-	if !dry {
-		var retried int64
-		retried, err = cl.retryRuns(found.roots)
-		n.changed += retried
-		n.refused += n.runs - retried
+	pinned, err := f.asOf(counted.AsTime(), do)
+	if err != nil {
+		return nil, err
 	}
-	return n, rest, err
+	shown, isExact := a.shownCount()
+	if !isExact {
+		return pinned, nil
+	}
+	n, _, err := a.api.bulk(do, pinned, true)
+	if err == nil && n.total() > shown {
+		err = errOutdated
+	}
+	return pinned, err
 }
 
-// bulkCalls changes or counts all tasks that match, from the request's page on. If time was up before
-// all were found, rest is the page token for the others.
-func (cl *clients) bulkCalls(do string, f *filter, dry bool) (n bulkCounts, rest string, err error) {
-	selected, err := f.wire()
-	if err != nil {
-		return n, "", err
+func (rq request) shownCount() (n int64, isExact bool) {
+	n, err := strconv.ParseInt(rq.r.PostFormValue("shown"), 10, 64)
+	return n, err == nil
+}
+
+// bulkNotice says how many tasks were changed, and names their filter.
+func (a *action) bulkNotice(do string, f *filter, n bulkCounts) notice {
+	var conditions []string
+	for _, c := range a.conditions(f) {
+		conditions = append(conditions, c.Name+": "+short(c.Value, 60))
 	}
-	limit := bulkTime
-	if dry {
-		limit = dryRunTime
+	done := notice{Text: fmt.Sprintf(a.T[noticeOf[do]], a.number(n.changed))}
+	done.Text += " " + strings.Join(conditions, ", ") + "."
+	shown, _ := a.shownCount()
+	if missing := shown - n.changed - n.dependents - n.dependencies; missing > 0 {
+		done.Text += " " + fmt.Sprintf(a.T["HadChanged"], a.number(missing))
+		done.Warns = true
 	}
-	for start, token := time.Now(), cl.r.FormValue("page"); ; {
-		var resp interface {
-			GetMatched() int64
-			GetChanged() int64
-			GetNextPageToken() string
-		}
-		switch do {
-		case "retry":
-			resp, err = cl.retryTasks(&pb.RetryTasksRequest{Filter: selected, DryRun: dry, PageToken: token})
-		case "delete":
-			resp, err = cl.tasks.DeleteTasks(cl.r.Context(), &pb.DeleteTasksRequest{Filter: selected, DryRun: dry, PageToken: token})
-		case "cancel":
-			resp, err = cl.tasks.CancelTasks(cl.r.Context(), &pb.CancelTasksRequest{Filter: selected, DryRun: dry, PageToken: token})
-		default:
-			err = status.Errorf(codes.InvalidArgument, "nothing is called %q", short(do, 20))
-		}
-		if err != nil {
-			return n, "", err
-		}
-		n.matched, n.changed, token = n.matched+resp.GetMatched(), n.changed+resp.GetChanged(), resp.GetNextPageToken()
-		if retried, ok := resp.(*pb.RetryTasksResponse); ok {
-			n.ordered, n.dependencies = n.ordered+retried.GetOrdered(), n.dependencies+retried.GetDependencies()
-			n.refused += retried.GetRefused() - retried.GetWithCleanUps()
-			n.cleanUps += retried.GetWithCleanUps()
-			n.dependents, n.left = n.dependents+retried.GetDependents().GetRetried(), n.left+retried.GetDependents().GetLeft()
-		}
-		if deleted, ok := resp.(*pb.DeleteTasksResponse); ok {
-			n.needed += deleted.GetNeeded()
-			n.spared, n.forbidden = n.spared+deleted.GetCleanUps(), n.forbidden+deleted.GetRefused()
-		}
-		if cancelled, ok := resp.(*pb.CancelTasksResponse); ok {
-			n.spared, n.forbidden = n.spared+cancelled.GetCleanUps(), n.forbidden+cancelled.GetRefused()
-		}
-		if token == "" || time.Since(start) > limit {
-			return n, token, nil
-		}
-	}
+	return done
 }

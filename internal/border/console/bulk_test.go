@@ -35,8 +35,10 @@ func TestBulk_TimeRunsOut_SaysThatTasksRemain(t *testing.T) {
 		form.Header.Set("Content-Type", "application/x-www-form-urlencoded")
 		changed, shown := httptest.NewRecorder(), httptest.NewRecorder()
 		c.ServeHTTP(changed, form)
-		c.ServeHTTP(shown, httptest.NewRequest(http.MethodGet, changed.Header().Get("Location"), nil))
-		if !strings.Contains(shown.Body.String(), "70,000. "+words["MoreRemain"].en) {
+		next := httptest.NewRequest(http.MethodGet, changed.Header().Get("Location"), nil)
+		next.Header.Set("Cookie", changed.Header().Get("Set-Cookie"))
+		c.ServeHTTP(shown, next)
+		if !strings.Contains(shown.Body.String(), "70,000. State: failed. "+words["MoreRemain"].en) {
 			t.Errorf("the page is %s", shown.Body)
 		}
 	})
@@ -68,7 +70,7 @@ func TestBulk_TasksAreLeftOut_CountsThemBeforeAndAfter(t *testing.T) {
 	_, _, page := s.get("bulk?do=retry&function=f")
 	shows(t, page, "you may not submit them: 1.")
 	_, _, page = s.post("bulk", "do", "retry", "function", "f")
-	shows(t, page, "Tasks left out: 1.")
+	shows(t, page, "Tasks queued again: 0.", "you may not submit them: 1.")
 }
 
 func TestBulk_Slips_AreRefusedByName(t *testing.T) {

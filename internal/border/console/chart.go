@@ -49,7 +49,6 @@ func (rq request) timeRange() (timeRange, error) {
 func (p *page) charts(s *situation, timesTitle string) chartsData {
 	d := chartsData{Ago: fmt.Sprintf(p.T["Ago"], timeRanges[s.charted].words), HalfAgo: fmt.Sprintf(p.T["Ago"], p.duration(timeRanges[s.charted].whole/2))}
 	query := p.r.URL.Query()
-	query.Del("notice")
 	for i, r := range timeRanges {
 		query.Set("range", r.name)
 		d.Ranges = append(d.Ranges, link{r.words, p.r.URL.Path + "?" + query.Encode(), timeRange(i) == s.charted})

@@ -11,6 +11,8 @@
 //
 // The pages are HTML from templates; forms and links work
 // without a script. The script keeps open pages up to date.
+//
+// A form carries what its page showed, and acts on that alone, once: see Console.action.
 package console
 
 import (
@@ -68,6 +70,8 @@ type Console struct {
 	origins   http.CrossOriginProtection
 	sessions  *session.Sessions
 	attempts  attempts
+	turns     turns
+	receipts  receipts
 	shared    sharedUpdates
 	history   history
 	problems  struct{ cluster, own problemCache }
@@ -120,6 +124,7 @@ func (c *Console) addRoutes() {
 	c.page("/console/limits", view{"limits", "LimitsAndKeys", false, (*page).limits})
 	c.page("/console/workers", view{"workers", "Workers", true, (*page).workers})
 	c.page("/console/worker", view{"worker", "Worker", true, (*page).worker})
+	c.page("/console/drain", view{"drain", "Drain", false, (*page).askDrain})
 	c.page("/console/tasks", view{"tasks", "Tasks", false, filtered((*page).listTasks)})
 	c.page("/console/tasks/{id}", view{"task", "Task", true, (*page).task})
 	c.page("/console/find", view{"find", "Search", false, (*page).find})
@@ -135,17 +140,17 @@ func (c *Console) addRoutes() {
 	c.page("/console/try", view{"try", "TryIt", false, (*page).try})
 	c.routes.HandleFunc("GET /console/tasks/{id}/{part}", c.download)
 
-	c.action("/console/tasks/{id}/{do}", (*action).changeTask)
-	c.action("/console/tasks/{id}/answer", (*action).answer)
-	c.action("/console/tasks/{id}/signal", (*action).sendSignal)
-	c.action("/console/tasks/{id}/run-now", (*action).runNow)
-	c.action("/console/tasks/selected", (*action).changeSelected)
-	c.action("/console/bulk", (*action).changeAll)
-	c.action("/console/functions/pause", (*action).pause)
-	c.action("/console/limits", (*action).setLimits)
-	c.action("/console/workers/drain", (*action).drain)
-	c.action("/console/schedule/{do}", (*action).changeSchedule)
-	c.action("/console/try", (*action).submit)
+	c.action("/console/tasks/{id}/{do}", (*action).aboutTask, (*action).changeTask)
+	c.action("/console/tasks/{id}/answer", (*action).aboutQuestion, (*action).answer)
+	c.action("/console/tasks/{id}/signal", (*action).aboutTask, (*action).sendSignal)
+	c.action("/console/tasks/{id}/run-now", (*action).aboutWait, (*action).runNow)
+	c.action("/console/tasks/selected", (*action).aboutSelection, (*action).changeSelected)
+	c.action("/console/bulk", (*action).aboutFilter, (*action).changeAll)
+	c.action("/console/functions/pause", (*action).aboutPause, (*action).pause)
+	c.action("/console/limits", (*action).aboutLimits, (*action).setLimits)
+	c.action("/console/workers/drain", (*action).aboutWorker, (*action).drain)
+	c.action("/console/schedule/{do}", (*action).aboutSchedule, (*action).changeSchedule)
+	c.action("/console/try", (*action).aboutNewTask, (*action).submit)
 	c.addLostFormRoutes()
 }
 

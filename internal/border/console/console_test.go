@@ -218,7 +218,7 @@ func TestSignIn_Tokens_DecideWhatPagesShowAndDo(t *testing.T) {
 		t.Errorf("after signing out, the page is %s", at)
 	}
 	s.post("signin", "token", s.tokens["boss"])
-	if code, at, text := s.post("tasks/t1/retry"); code != http.StatusOK || at != "tasks/t1?notice=TaskRetried" || !strings.Contains(text, "queued") {
+	if code, at, text := s.post("tasks/t1/retry"); code != http.StatusOK || at != "tasks/t1" || !strings.Contains(text, "queued") {
 		t.Errorf("an administrator retries: %d %s %s", code, at, text)
 	}
 	for range maxFailures - 1 {

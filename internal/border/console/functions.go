@@ -168,13 +168,28 @@ func searched(c *pb.Coverage) string {
 	return text
 }
 
-func (a *action) pause() (next string, err error) {
-	name, notice := a.r.PostFormValue("function"), "HasPaused"
+// pause pauses or resumes a function.
+func (a *action) pause() (outcome, error) {
 	if a.r.PostFormValue("to") == "resume" {
-		notice = "HasResumed"
-		_, err = a.api.admin.ResumeFunction(a.r.Context(), &pb.ResumeFunctionRequest{Function: name})
-	} else {
-		_, err = a.api.admin.PauseFunction(a.r.Context(), &pb.PauseFunctionRequest{Function: name})
+		return a.resume()
 	}
-	return functionPath(name) + "&notice=" + notice, err
+	resp, err := a.api.admin.PauseFunction(a.r.Context(), &pb.PauseFunctionRequest{Function: a.subject.name})
+	if err != nil {
+		return outcome{}, err
+	}
+	if resp.GetWasPaused() {
+		return outcome{}, errOutdated
+	}
+	return a.done("HasPaused"), nil
+}
+
+func (a *action) resume() (outcome, error) {
+	resp, err := a.api.admin.ResumeFunction(a.r.Context(), &pb.ResumeFunctionRequest{Function: a.subject.name})
+	if err != nil {
+		return outcome{}, err
+	}
+	if !resp.GetWasPaused() {
+		return outcome{}, errOutdated
+	}
+	return a.done("HasResumed"), nil
 }

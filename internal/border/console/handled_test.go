@@ -141,8 +141,8 @@ func TestActions_RunNowAndSignal_NeedTheirRights(t *testing.T) {
 	_, _, page = s.post("signin", "token", s.tokens["shop"], "back", "/console/tasks/t")
 	shows(t, page, "Run now", "Send a signal")
 	for range 2 {
-		_, _, page = s.post("tasks/t/signal", "name", "go", "signal_id", "once", "payload", "private")
-		shows(t, page, "The signal is sent.", "Unread signals 1", "go signal")
+		_, _, page = s.post("tasks/t/signal", "name", "go", "ticket", "once", "payload", "private")
+		shows(t, page, "You have sent the signal to the task t.", "Unread signals 1", "go signal")
 	}
 	_, _, page = s.post("tasks/t/run-now")
 	if shows(t, page, "queued", "!Run now"); strings.Contains(s.log.String(), "private") {

@@ -7,9 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
-
+	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/api/limitform"
 	"reparto/internal/core/task"
@@ -25,11 +23,31 @@ var limitLabels = map[string]string{
 	"default-max-attempts": "DefaultMaxAttempts", "default-attempt-timeout": "DefaultAttemptTimeout", "default-retention": "DefaultRetention",
 }
 
+// limitGroups are the parts of the form, with the keys of their words and the names of their fields.
+var limitGroups = []struct {
+	word   string
+	fields []string
+}{
+	{"FunctionLimits", []string{"max-running", "rate", "burst"}},
+	{"KeyLimits", []string{"key-max-running", "key-rate", "key-burst"}},
+	{"LimitsForKeys", []string{"key-max-running-for", "key-rate-for", "key-burst-for", "key-weight"}},
+	{"AtALimit", []string{"on-limit", "admit", "scope"}},
+	{"OrderOfKeys", []string{"key-order", "key-debounce", "key-debounce-max"}},
+	{"Balancing", []string{"balance", "max-wait"}},
+	{"TaskDefaults", []string{"default-max-attempts", "default-attempt-timeout", "default-retention"}},
+}
+
+type limitGroup struct {
+	Title  string
+	Fields []limitField
+}
+
 // limitField is a field of the form.
 type limitField struct {
-	Name, Label, Value string
-	Choices            []string
-	Lines              bool
+	// Key is the name that the manual and the command line use.
+	Name, Key, Label, Value string
+	Choices                 []string
+	Lines                   bool
 }
 
 // limitsData is the data of the template "limits".
@@ -37,7 +55,8 @@ type limitsData struct {
 	Name, Function, KeysTitle string
 	PerBalancer               string // the note that each of several balancers applies the limits
 	InFile, ReadOnly, Lined   bool
-	Fields                    []limitField
+	Shown                     string // the limitsVersion
+	Groups                    []limitGroup
 	Keys                      []keyRow
 }
 
@@ -71,12 +90,7 @@ func (p *page) limits() (any, error) {
 	if d.Lined = l.Lined(); !l.WithoutBalancing().IsZero() && !l.ClusterWide() {
 		d.PerBalancer = p.perBalancer()
 	}
-	for _, f := range limitform.Fields {
-		if f.Name == "scope" { // keep-latest needs a choice, so none is preselected
-			f.Choices = append([]string{""}, f.Choices...)
-		}
-		d.Fields = append(d.Fields, limitField{f.Name, p.T[limitLabels[f.Name]], f.Get(&l), f.Choices, f.Lines})
-	}
+	d.Groups, d.Shown = p.limitGroups(&l), limitsVersion(resp.GetLimits())
 	for _, k := range keys.Keys {
 		numbers := []string{p.number(k.Queued), p.number(k.Running), p.number(int64(k.Weight)), p.span(k.OldestAge)}
 		if d.Lined {
@@ -85,6 +99,24 @@ func (p *page) limits() (any, error) {
 		d.Keys = append(d.Keys, keyRow{cmp.Or(clean(k.Key), "–"), cmp.Or(clean(k.Owner), "–"), k.Limited, numbers})
 	}
 	return d, nil
+}
+
+func (lc locale) limitGroups(l *task.FunctionLimits) []limitGroup {
+	groups := make([]limitGroup, len(limitGroups))
+	for i, g := range limitGroups {
+		groups[i].Title = lc.T[g.word]
+		for _, f := range limitform.Fields {
+			if !slices.Contains(g.fields, f.Name) {
+				continue
+			}
+			if f.Name == "scope" { // keep-latest needs a choice, so none is preselected
+				f.Choices = append([]string{""}, f.Choices...)
+			}
+			field := limitField{f.Name, f.Key(), lc.T[limitLabels[f.Name]], f.Get(l), f.Choices, f.Lines}
+			groups[i].Fields = append(groups[i].Fields, field)
+		}
+	}
+	return groups
 }
 
 // perBalancer returns the note for limits without the scope of the cluster; empty with one balancer.
@@ -96,18 +128,35 @@ func (p *page) perBalancer() string {
 	return ""
 }
 
-func (a *action) setLimits() (next string, err error) {
-	name, l := a.r.PostFormValue("function"), limitform.FromWire(nil)
-	for _, f := range limitform.Fields {
-		err = cmp.Or(err, f.Set(&l, strings.TrimSpace(a.r.PostFormValue(f.Name))))
-	}
-	if err = cmp.Or(err, l.Check()); err != nil {
-		return "", status.Error(codes.InvalidArgument, err.Error())
+func (a *action) setLimits() (outcome, error) {
+	l, err := a.typedLimits()
+	if err != nil {
+		return outcome{}, err
 	}
 	limits := limitform.ToRequest(&l)
 	if l.OnLimit == task.KeepLatest && a.r.PostFormValue("scope") == "balancer" {
 		limits.Scope = pb.Scope_SCOPE_BALANCER
 	}
-	_, err = a.api.admin.SetFunctionLimits(a.r.Context(), &pb.SetFunctionLimitsRequest{Function: name, Limits: limits})
-	return limitsPath(name) + "&notice=HasSetLimits", err
+	req := &pb.SetFunctionLimitsRequest{Function: a.subject.name, Limits: limits}
+	if _, err := a.api.admin.SetFunctionLimits(a.r.Context(), req); err != nil {
+		return outcome{}, atFieldOf(map[reason.Reason]string{reason.Limits: "scope"}, err) // the rest was checked
+	}
+	return a.done("HasSetLimits"), nil
+}
+
+// typedLimits reads the form. If the limits are invalid as a whole, the error is that of the field from which on they
+// have been invalid.
+func (rq request) typedLimits() (task.FunctionLimits, error) {
+	l, firstInvalid := limitform.FromWire(nil), ""
+	for _, f := range limitform.Fields {
+		if err := f.Set(&l, strings.TrimSpace(rq.r.PostFormValue(f.Name))); err != nil {
+			return l, atField(f.Name, err)
+		}
+		if l.Check() == nil {
+			firstInvalid = ""
+		} else if firstInvalid == "" {
+			firstInvalid = f.Name
+		}
+	}
+	return l, atField(firstInvalid, l.Check())
 }

@@ -18,7 +18,7 @@ func TestLimits_Form_SetsThemForAdministrators(t *testing.T) {
 	s := open(t, store, map[string]string{"ops": "administer: true", "viewer": "observe: true"})
 	s.post("signin", "token", s.tokens["ops"])
 	_, _, text := s.post("limits", "function", "sum", "key-rate", " 50/s ", "key-weight", "a=2\r\n*=7\r\n", "on-limit", "refuse")
-	for _, want := range []string{"The limits are in force.", `name="key-rate" value="50/s"`, "a=2\n*=7</", "selected>refuse", "&lt;b&gt;acme", `"number">7<`, "Set limits"} {
+	for _, want := range []string{"You have set the limits of the function sum.", `name="key-rate" value="50/s"`, "a=2\n*=7</", "selected>refuse", "&lt;b&gt;acme", `"number">7<`, "Set limits"} {
 		if !strings.Contains(text, want) {
 			t.Errorf("the page lacks %q:\n%s", want, text)
 		}

@@ -38,6 +38,10 @@ func (c *cells) Cell(key string, value any) template.HTML {
 	return template.HTML(`<span data-cell="` + template.HTMLEscapeString(key) + `">` + template.HTMLEscapeString(text) + `</span>`)
 }
 
+// Follow returns an empty cell that makes the browser load the page again when one of the values changes. It is for
+// what a page shows as a style, a link or a button.
+func (c *cells) Follow(values ...any) template.HTML { return c.Cell(fmt.Sprintf("%v", values), "") }
+
 // Points returns the attributes of a polyline whose points are updated.
 func (c *cells) Points(key, points string) template.HTMLAttr {
 	if c.points == nil {

@@ -2,6 +2,7 @@ package console
 
 import (
 	"bytes"
+	"crypto/rand"
 	"errors"
 	"io"
 	"net/http"
@@ -28,7 +29,7 @@ type pageData struct {
 	Title, Subtitle string
 	// Path is the address of the page, with its query.
 	Path               string
-	Notice             string
+	Notice             notice
 	Scope              *scope // nil: the balancer works alone, or the page shows what all share
 	Pages, FooterPages []link
 	// Live pages are updated while they are open: by a stream of their cells, or with Polls as a whole.
@@ -40,6 +41,11 @@ type pageData struct {
 	Balancer string
 	// HasSession says that the caller has signed in with a token, and BySignOn at oauth2-proxy.
 	HasSession, BySignOn bool
+	// Settles means that a click has led to the page, so that a second click may land on it. Its buttons then ignore
+	// the pointer for a moment.
+	Settles  bool
+	ticket   string        // random, for the forms of the page
+	rejected *rejectedForm // nil unless the page shows a form again
 	cells
 }
 
@@ -70,6 +76,7 @@ func (c *Console) newPage(r *http.Request) *page {
 	return &page{c: c, request: request{r}, pageData: pageData{
 		locale: locale{Lang: lang, T: translations[lang]}, Path: r.URL.RequestURI(),
 		Balancer: c.o.Balancer, HasSession: sessionID(r) != "", BySignOn: bySignOn(r),
+		ticket: rand.Text(), rejected: rejectedOf(r),
 	}}
 }
 
@@ -104,11 +111,15 @@ func (c *Console) page(path string, v view) {
 		}
 		p, err := c.open(r)
 		if err == nil {
-			p.Notice = p.notice()
 			err = p.load(v)
 		}
 		if err != nil {
 			p.fail(w, err)
+			return
+		}
+		if p.rejected != nil { // updates would ask for the address of the form
+			p.Live, p.Notice = false, notice{Text: p.T["CorrectField"], Warns: true}
+			p.write(w, http.StatusBadRequest, v.template)
 			return
 		}
 		p.write(w, http.StatusOK, v.template)
@@ -126,6 +137,10 @@ func (p *page) load(v view) (err error) {
 // write sends the page.
 func (p *page) write(w http.ResponseWriter, code int, template string) {
 	p.Pages, p.FooterPages = p.navigation()
+	if p.Notice.Text == "" {
+		p.Notice = takeNotice(w, p.r)
+	}
+	p.Settles = p.Notice.Text != "" || p.r.Referer() != ""
 	var body bytes.Buffer
 	if err := mountOf(p.r).templates().ExecuteTemplate(&body, template, &p.pageData); err != nil {
 		p.c.o.Log.Error("console: a page can't be shown", "path", p.r.URL.Path, "error", err)

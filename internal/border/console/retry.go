@@ -20,7 +20,7 @@ func (a *action) retryByForm(id string) error {
 	case "selected":
 		req.RepeatSteps = a.r.PostForm["repeat_steps"]
 		if len(req.GetRepeatSteps()) == 0 {
-			return status.Error(codes.InvalidArgument, a.T["NoStepSelected"])
+			return &fieldError{"repeat", a.T["NoStepSelected"]}
 		}
 	}
 	return a.api.retryTask(req)

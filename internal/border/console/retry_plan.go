@@ -14,6 +14,7 @@ import (
 // retryFromData is the data of the template "retryFrom".
 type retryFromData struct {
 	ID, From, Repeated, Kept string
+	Shown                    string // the taskVersion
 	// Effects has a table row for each kind of effect that the retry would have, with the names of the affected steps.
 	Effects                 []planRow
 	Incomplete, Interrupted bool
@@ -32,7 +33,7 @@ func (p *page) askRetryFrom() (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	p.Subtitle, d.Signal = d.ID, takenSignal(t, d.From)
+	p.Subtitle, d.Signal, d.Shown = d.ID, takenSignal(t, d.From), taskVersion(t)
 	return d, p.readRun(t, func(run *runs.Run, _ bool) error {
 		names := run.Names()
 		i := slices.Index(names, d.From)

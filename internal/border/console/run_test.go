@@ -77,7 +77,7 @@ func TestApprovals_Rights_DecideWhoSeesAndAnswers(t *testing.T) {
 		t.Errorf("the clerk's first page is %q", at)
 	}
 	_, _, page := s.post("tasks/r1/answer", "do", "approve", "answer", "gladly")
-	shows(t, page, "The task is approved.", "gladly", "Answered by clerk")
+	shows(t, page, "You have approved the task", "gladly", "Answered by clerk")
 	if code, _, _ := s.post("tasks/r1/answer", "do", "reject"); code != http.StatusConflict || strings.Contains(s.log.String(), "gladly") {
 		t.Errorf("a second answer: status %d, and the log is %s", code, s.log)
 	}
@@ -105,11 +105,11 @@ func TestApprovals_QuestionThatWantsJSON_StaysOpenForOtherText(t *testing.T) {
 		}
 	}
 	_, _, page = s.post("tasks/yes/answer", "do", "approve", "answer", "true")
-	shows(t, page, "The task is approved.")
+	shows(t, page, "You have approved the task")
 	_, _, page = s.post("tasks/no/answer", "do", "reject", "answer", "too much")
 	shows(t, page, "REJECTED too much")
 	_, _, page = s.post("tasks/plain/answer", "do", "approve")
-	shows(t, page, "The task is approved.")
+	shows(t, page, "You have approved the task")
 }
 
 func TestTasks_Tabs_CountWhatTheFilterSelectsUpToALimit(t *testing.T) {

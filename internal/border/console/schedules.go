@@ -4,15 +4,10 @@ import (
 	"cmp"
 	"fmt"
 	"html/template"
-	"net/url"
 	"path"
 	"slices"
 	"strings"
 	"time"
-
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
-	"google.golang.org/protobuf/types/known/timestamppb"
 
 	pb "reparto/gen/reparto/v1"
 )
@@ -22,6 +17,7 @@ type scheduleData struct {
 	ID, Function, When, Zone, State, Note, Problem string
 	Overlap, CatchUp, Waiting, RunsLeft            string
 	FromFile, MayPause, MayResume, MayStart        bool
+	Shown                                          string // its scheduleVersion
 	Ticks                                          []tickData
 	Runs                                           []scheduleRunData
 }
@@ -97,7 +93,7 @@ func (p *page) describeSchedule(s *pb.Schedule) scheduleData {
 	d := scheduleData{
 		ID: s.ScheduleId, Function: s.Task.GetFunction(), When: clean(strings.Join(when, "; ")), Zone: zone.String(), State: p.scheduleState(s),
 		Note: clean(s.Note), Problem: clean(s.Problem), Overlap: p.T[overlapWords[s.Overlap]], CatchUp: p.T[catchUpWords[s.CatchUp]],
-		Waiting: p.number(int64(s.WaitingRuns)), FromFile: s.FromFile,
+		Waiting: p.number(int64(s.WaitingRuns)), FromFile: s.FromFile, Shown: scheduleVersion(s),
 	}
 	if s.OptionalRunsLeft != nil {
 		d.RunsLeft = p.number(s.GetRunsLeft())
@@ -138,42 +134,4 @@ func (p *page) describeRun(r *pb.ScheduleRun) scheduleRunData {
 		d.State = new(p.state(r.TaskState))
 	}
 	return d
-}
-
-// changeSchedule serves the forms of a schedule's page.
-func (a *action) changeSchedule() (next string, err error) {
-	ctx, id := a.r.Context(), a.r.PostFormValue("id")
-	notice, n := "", int32(0)
-	switch a.r.PathValue("do") {
-	case "pause":
-		notice = "SchedulePaused"
-		_, err = a.api.schedules.PauseSchedule(ctx, &pb.PauseScheduleRequest{ScheduleId: id})
-	case "resume":
-		notice = "ScheduleResumed"
-		_, err = a.api.schedules.ResumeSchedule(ctx, &pb.ResumeScheduleRequest{ScheduleId: id})
-	case "trigger":
-		var resp *pb.TriggerScheduleResponse
-		resp, err = a.api.schedules.TriggerSchedule(ctx, &pb.TriggerScheduleRequest{ScheduleId: id})
-		if notice, n = "RunsAdded", 1; resp.GetRun().GetSkipped() > 0 {
-			notice = "RunSkipped"
-		}
-	case "backfill":
-		notice = "RunsAdded"
-		n, err = a.api.backfill(id)
-	default:
-		err = status.Error(codes.NotFound, "a schedule can be paused, resumed, triggered or backfilled")
-	}
-	return fmt.Sprintf("/console/schedule?id=%s&notice=%s&n=%d", url.QueryEscape(id), notice, n), err
-}
-
-func (cl *clients) backfill(id string) (runs int32, err error) {
-	var from, to *timestamppb.Timestamp
-	if from, err = parseTime(cl.r.PostFormValue("from")); err != nil {
-		return 0, err
-	}
-	if to, err = parseTime(cl.r.PostFormValue("to")); err != nil {
-		return 0, err
-	}
-	resp, err := cl.schedules.BackfillSchedule(cl.r.Context(), &pb.BackfillScheduleRequest{ScheduleId: id, FromTime: from, ToTime: to})
-	return resp.GetRuns(), err
 }

@@ -20,11 +20,11 @@ func TestSchedule_PagesAndForms_FollowTheRights(t *testing.T) {
 	}
 	s.post("signin", "token", s.tokens["owner"])
 	for _, c := range [][]string{
-		{"trigger", "Runs added: 1.", "/console/tasks/nightly@", "02:30:00 JST", "17:30:00", "&lt;b&gt;", "Run now"},
-		{"trigger", "The run was skipped", "an earlier run had not ended"},
-		{"backfill", "Runs added: 2.", "Runs that wait: 2"},
-		{"pause", "The schedule is paused.", "skipped (2)", "schedule/resume"},
-		{"resume", "The schedule continues.", "schedule/pause"},
+		{"trigger", "You have added a run", "/console/tasks/nightly@", "02:30:00 JST", "17:30:00", "&lt;b&gt;", "Run now"},
+		{"trigger", "has skipped your run", "an earlier run had not ended"},
+		{"backfill", "Ticks in the period: 2.", "Runs that wait: 2"},
+		{"pause", "You have paused", "skipped (2)", "schedule/resume"},
+		{"resume", "You have resumed", "schedule/pause"},
 	} {
 		_, _, text := s.post("schedule/"+c[0], "id", "nightly", "from", "2020-01-01T00:00", "to", "2020-01-03T00:00")
 		for _, want := range c[1:] {

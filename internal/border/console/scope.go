@@ -26,7 +26,6 @@ func (p *page) covers(c *pb.Coverage) {
 	}
 	query := p.r.URL.Query()
 	query.Del("page")
-	query.Del("notice")
 	s := &scope{}
 	if len(c.GetNodes()) > 1 {
 		query.Set("scope", "balancer")

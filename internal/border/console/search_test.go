@@ -48,7 +48,9 @@ func (s unindexed) List(ctx context.Context, q task.Query) ([]task.Record, strin
 func TestSearch_TimeRunsOut_NeverSaysNoneAndCanBeContinued(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := memory.New()
-		storetest.Write(t, store, storetest.New(full("a-failed", task.Failed)))
+		failed := full("a-failed", task.Failed)
+		failed.Enqueued, failed.Finished = time.Now().Add(-time.Hour), time.Now().Add(-time.Minute)
+		storetest.Write(t, store, storetest.New(failed))
 		d, err := dispatch.Open(dispatch.Options{Store: slowSearch{store}})
 		if err != nil {
 			t.Fatal(err)

@@ -24,7 +24,7 @@ func (c *Console) addLostFormRoutes() {
 			if id := r.PathValue("id"); id != "" {
 				next = taskPath(parse.FromSegment(id))
 			}
-			redirect(w, r, withParameter(next, "notice", "FormLost"))
+			redirectWith(w, r, next, notice{Text: translations[language(r)]["FormLost"], Warns: true})
 		})
 	}
 }

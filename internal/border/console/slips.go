@@ -27,7 +27,7 @@ func (rq request) checkSelection(f *filter) error {
 	if _, err := url.ParseQuery(rq.r.URL.RawQuery); err != nil {
 		return status.Errorf(codes.InvalidArgument, "the address is malformed: %v", err)
 	}
-	known := []string{"do", "page"}
+	known := append([]string{"do", "page", "counted_at"}, carriedFields...)
 	for _, field := range f.parameters() {
 		known = append(known, field.name)
 		for _, value := range rq.r.Form[field.name] {

@@ -37,7 +37,7 @@ func TestStepBackoff_AfterARestart_IsAProblemUntilRunNow(t *testing.T) {
 	_, _, page = s.get("tasks/order")
 	shows(t, page, "HTTPError no bank", "Run now")
 	_, _, page = s.post("tasks/order/run-now")
-	shows(t, page, "The task is due now.", "!Run now")
+	shows(t, page, "You have ended the wait", "!Run now")
 	_, _, page = s.get("")
 	shows(t, page, "!no bank")
 }

@@ -31,17 +31,20 @@ type taskData struct {
 	Cause                  *causeData
 	Run                    *runData
 	FailedSteps            *failedStepsData
-	// Version changes with the state, when an attempt ends, at the first step, and with the unread signals.
-	Version  string
-	NoRetry  string
-	Stack    *named // a title and the stack
-	Progress progressData
-	Output   outputData
-	Facts    []fact
-	Attempts []attemptRow
-	Withheld bool
-	Contents []content
-	Commands []string
+	// Version changes with the state, when an attempt ends, at the first step, with the unread signals, and with the
+	// end of a wait.
+	Version string
+	// Shown and ShownWait are the versions that its forms carry.
+	Shown, ShownWait string
+	NoRetry          string
+	Stack            *named // a title and the stack
+	Progress         progressData
+	Output           outputData
+	Facts            []fact
+	Attempts         []attemptRow
+	Withheld         bool
+	Contents         []content
+	Commands         []string
 }
 
 // Questions returns those of the task's run, for the template "questions".
@@ -78,7 +81,8 @@ func (p *page) task() (any, error) {
 	t := resp.Task
 	d := &taskData{ID: t.TaskId, State: p.stateOf(t), Withheld: t.ContentWithheld, Run: &runData{}}
 	d.Version = fmt.Sprint(d.State.Class, " ", t.FailedAttempts+t.LostAttempts, " ",
-		t.HasSaves, x.WaitsFor, t.UnreadSignals, t.RunningStep != nil, t.GetBegunAgain())
+		t.HasSaves, x.WaitsFor, t.UnreadSignals, t.RunningStep != nil, t.GetBegunAgain(), " ", waitVersion(t))
+	d.Shown, d.ShownWait = taskVersion(t), waitVersion(t)
 	if t.State != pb.TaskState_TASK_STATE_SUCCEEDED {
 		d.Progress = p.progress(t.Progress)
 	}
@@ -279,12 +283,6 @@ func argument(name string) string {
 		return "-- " + name
 	}
 	return name
-}
-
-func (a *action) changeTask() (next string, err error) {
-	id, do := parse.FromSegment(a.r.PathValue("id")), a.r.PathValue("do")
-	notice := map[string]string{"retry": "TaskRetried", "cancel": "TaskCancelled"}[do]
-	return withParameter(taskPath(id), "notice", notice), a.changeOne(id, do)
 }
 
 // download sends the payload, the result, the log, the output or a step of a task as a file.

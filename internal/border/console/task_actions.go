@@ -1,23 +1,22 @@
 package console
 
 import (
-	"crypto/rand"
 	"fmt"
 	"slices"
 	"strings"
 
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/api/auth"
-	"reparto/internal/text/parse"
 	"reparto/internal/wire/runs"
 )
 
 // signalForm is the data of the form that sends a signal.
 type signalForm struct {
-	// ID makes the balancer take a form once that is sent twice.
-	ID string
 	// Names are those of the awaited signals, or else that of the last one.
 	Names []string
 }
@@ -28,20 +27,54 @@ func (p *page) signalForm(t *pb.Task) *signalForm {
 	if !allowed || t.GetFinishTime() != nil || t.GetManual() {
 		return nil
 	}
-	form := &signalForm{ID: rand.Text(), Names: t.GetAwaitedSignals()}
+	form := &signalForm{Names: t.GetAwaitedSignals()}
 	if sent := t.GetSignals(); len(form.Names) == 0 && len(sent) > 0 {
 		form.Names = []string{sent[len(sent)-1].GetName()}
 	}
 	return form
 }
 
-func (a *action) sendSignal() (next string, err error) {
-	id := parse.FromSegment(a.r.PathValue("id"))
-	_, err = a.api.tasks.SendSignal(a.r.Context(), &pb.SendSignalRequest{
-		TaskId: id, Name: a.r.PostFormValue("name"), SignalId: a.r.PostFormValue("signal_id"),
-		Value: []byte(strings.ReplaceAll(a.r.PostFormValue("payload"), "\r\n", "\n")),
+func (a *action) sendSignal() (outcome, error) {
+	_, err := a.api.tasks.SendSignal(a.r.Context(), &pb.SendSignalRequest{
+		TaskId: a.subject.name, Name: a.r.PostFormValue("name"),
+		SignalId: a.r.PostFormValue("ticket"), // a copy of the form may reach another balancer
+		Value:    []byte(strings.ReplaceAll(a.r.PostFormValue("payload"), "\r\n", "\n")),
 	})
-	return withParameter(taskPath(id), "notice", "SignalSent"), err
+	if err != nil {
+		return outcome{}, atFieldOf(map[reason.Reason]string{reason.SignalName: "name"}, err)
+	}
+	return a.done("SignalSent"), nil
+}
+
+// changeTask retries or cancels a task.
+func (a *action) changeTask() (outcome, error) {
+	do := a.r.PathValue("do")
+	if err := a.changeOne(a.subject.name, do); err != nil {
+		return outcome{}, err
+	}
+	if do == "retry" {
+		return a.done("TaskRetried"), nil
+	}
+	return a.done("TaskCancelled"), nil
+}
+
+func (a *action) changeOne(id, do string) error {
+	switch do {
+	case "retry":
+		return a.retryByForm(id)
+	case "cancel":
+		return a.api.cancelTask(id)
+	}
+	return status.Errorf(codes.InvalidArgument, "nothing is called %q", short(do, 20))
+}
+
+// cancelTask returns errOutdated if the task has another outcome.
+func (cl *clients) cancelTask(id string) error {
+	resp, err := cl.tasks.CancelTask(cl.r.Context(), &pb.CancelTaskRequest{TaskId: id})
+	if t := resp.GetTask(); t.GetFinishTime() != nil && t.GetState() != pb.TaskState_TASK_STATE_CANCELLED {
+		return errOutdated
+	}
+	return err
 }
 
 // waitsOnlyForTime reports whether RescheduleTask can run a task now.
@@ -50,10 +83,12 @@ func waitsOnlyForTime(x *pb.ExplainTaskResponse) bool {
 	return len(x.GetWaitsFor()) > 0 && !slices.ContainsFunc(x.GetWaitsFor(), other)
 }
 
-func (a *action) runNow() (next string, err error) {
-	id := parse.FromSegment(a.r.PathValue("id"))
-	_, err = a.api.tasks.RescheduleTask(a.r.Context(), &pb.RescheduleTaskRequest{TaskId: id, Delay: durationpb.New(0)})
-	return withParameter(taskPath(id), "notice", "TaskRunsNow"), err
+func (a *action) runNow() (outcome, error) {
+	req := &pb.RescheduleTaskRequest{TaskId: a.subject.name, Delay: durationpb.New(0)}
+	if _, err := a.api.tasks.RescheduleTask(a.r.Context(), req); err != nil {
+		return outcome{}, err
+	}
+	return a.done("TaskRunsNow"), nil
 }
 
 // offeredNames is how many of its first and of its last names the page of a task offers for a retry.

@@ -2,10 +2,8 @@ package console
 
 import (
 	"cmp"
-	"fmt"
 	"html/template"
 	"net/url"
-	"strconv"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -41,6 +39,7 @@ type taskRow struct {
 	State                                  stateData
 	Progress                               progressData
 	When                                   template.HTML
+	Shown                                  string // its taskVersion
 }
 
 func (p *page) listTasks() (any, error) {
@@ -110,6 +109,7 @@ func (p *page) taskRow(t *pb.Task, byFinish bool) taskRow {
 		ID: t.TaskId, Function: t.Function, Name: t.ChildName, Key: t.Key, State: p.stateOf(t), When: p.ago(t.EnqueueTime),
 		Reason: p.causeOf(t.Failure), Message: short(t.Failure.GetMessage(), 200), Payload: preview(t.PayloadPreview),
 	}
+	row.Shown = taskVersion(t)
 	if byFinish {
 		row.When = p.ago(t.FinishTime)
 	}
@@ -131,45 +131,6 @@ func (p *page) taskRow(t *pb.Task, byFinish bool) taskRow {
 	return row
 }
 
-// changeSelected cancels or retries the tasks whose boxes are checked.
-func (a *action) changeSelected() (next string, err error) {
-	do, changed := a.r.PostFormValue("do"), 0
-	ids := a.r.PostForm["task"]
-	if len(ids) > tasksPerPage {
-		return "", status.Errorf(codes.InvalidArgument, "%d tasks are selected; a page has %d", len(ids), tasksPerPage)
-	}
-	for _, id := range ids {
-		switch err := a.changeOne(id, do); status.Code(err) {
-		case codes.OK:
-			changed++
-		case codes.FailedPrecondition, codes.NotFound: // it has changed by itself
-		default:
-			return "", err
-		}
-	}
-	return withNotice(back(a.r, "/console/tasks"), noticeOf[do], int64(changed)), nil
-}
-
-func (a *action) changeOne(id, do string) (err error) {
-	switch do {
-	case "retry":
-		err = a.retryByForm(id)
-	case "cancel":
-		_, err = a.api.tasks.CancelTask(a.r.Context(), &pb.CancelTaskRequest{TaskId: id})
-	default:
-		err = status.Errorf(codes.InvalidArgument, "nothing is called %q", short(do, 20))
-	}
-	return err
-}
-
-// noticeOf are the notices after a change, by the form's action.
-var noticeOf = map[string]string{"retry": "HasRetried", "cancel": "HasCancelled", "delete": "HasDeleted"}
-
-// withNotice returns a path of the Console with a notice for the page to show.
-func withNotice(path, notice string, n int64) string {
-	return withParameter(withParameter(path, "notice", notice), "n", strconv.FormatInt(n, 10))
-}
-
 func withParameter(path, name, value string) string {
 	u, err := url.Parse(path)
 	if err != nil { // back has parsed it
@@ -179,24 +140,4 @@ func withParameter(path, name, value string) string {
 	query.Set(name, value)
 	u.RawQuery = query.Encode()
 	return u.String()
-}
-
-// notice returns the text of the notice in the page's address.
-func (p *page) notice() string {
-	n, _ := strconv.ParseInt(p.r.FormValue("n"), 10, 64) // 0 if there is none
-	switch key := p.r.FormValue("notice"); key {
-	case "HasRetried", "HasCancelled", "HasDeleted", "RunsAdded":
-		text := fmt.Sprintf(p.T[key], p.number(n))
-		if left, _ := strconv.ParseInt(p.r.FormValue("left"), 10, 64); left > 0 {
-			text += " " + fmt.Sprintf(p.T["HasLeftOut"], p.number(left))
-		}
-		if p.r.FormValue("more") != "" {
-			text += " " + p.T["MoreRemain"]
-		}
-		return text
-	case "HasPaused", "HasResumed", "HasDrained", "HasSetLimits", "SchedulePaused", "ScheduleResumed", "RunSkipped",
-		"TaskRetried", "TaskCancelled", "HasApproved", "HasRejected", "SignalSent", "TaskRunsNow", "FormLost":
-		return p.T[key]
-	}
-	return ""
 }

@@ -47,14 +47,14 @@ func (p *page) try() (any, error) {
 }
 
 // submit enqueues the task of the form. The page of the task then shows its progress.
-func (a *action) submit() (next string, err error) {
+func (a *action) submit() (outcome, error) {
 	text := a.r.PostFormValue("limit")
 	if _, err := parse.Int(text, 64); err == nil {
 		text += "s"
 	}
 	limit, err := parse.Duration(text)
 	if err != nil || limit <= 0 {
-		return "", status.Error(codes.InvalidArgument, "the time limit must be a number of seconds from 1, or a duration such as 5m")
+		return outcome{}, status.Error(codes.InvalidArgument, "the time limit must be a number of seconds from 1, or a duration such as 5m")
 	}
 	// A browser sends each line break of a text area as CR LF.
 	payload := strings.ReplaceAll(a.r.PostFormValue("payload"), "\r\n", "\n")
@@ -67,10 +67,10 @@ func (a *action) submit() (next string, err error) {
 		Metadata: metadata,
 	}}})
 	if err != nil {
-		return "", err
+		return outcome{}, err
 	}
 	if refused := resp.Results[0].Error; refused != nil {
-		return "", status.Error(codes.Code(refused.Code), refused.Message)
+		return outcome{}, status.Error(codes.Code(refused.Code), refused.Message)
 	}
-	return "/console/tasks/" + resp.Results[0].TaskId, nil
+	return outcome{next: taskPath(resp.GetResults()[0].GetTaskId())}, nil
 }

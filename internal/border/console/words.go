@@ -12,6 +12,7 @@ type text struct{ en, es string }
 // words are all texts of the pages. Templates use them as {{.T.Key}}.
 var words = func() map[string]text {
 	all := maps.Clone(commonWords)
+	maps.Copy(all, formWords)
 	maps.Copy(all, problemWords)
 	maps.Copy(all, poolWords)
 	maps.Copy(all, taskWords)
@@ -63,7 +64,6 @@ var commonWords = map[string]text{
 	"OnLimit":       {"New tasks at a limit", "Tareas nuevas al alcanzar un límite"},
 	"Admit":         {"Tasks to accept", "Tareas que se aceptan"},
 	"SetLimits":     {"Set limits", "Fijar límites"},
-	"HasSetLimits":  {"The limits are in force.", "Los límites están en vigor."},
 	"BusiestKeys":   {"Busiest keys (%d of %s)", "Claves más activas (%d de %s)"},
 	"Key":           {"Key", "Clave"},
 	"Unique":        {"Unique value", "Valor único"},
@@ -91,7 +91,6 @@ var commonWords = map[string]text{
 	// Signing in.
 	"SignIn":          {"Sign in", "Iniciar sesión"},
 	"SignOnRefused":   {"Your sign-in has expired, or gives no rights here.", "Tu sesión ha caducado, o no da permisos aquí."},
-	"FormLost":        {"Your last click had no effect. Repeat it.", "Tu último clic no ha tenido efecto. Repítelo."},
 	"SignInHow":       {"Paste the token that you use for the balancer.", "Pega el token que usas para el balanceador."},
 	"Token":           {"Token", "Token"},
 	"WrongToken":      {"The balancer does not accept this token.", "El balanceador no acepta este token."},
@@ -225,9 +224,6 @@ var commonWords = map[string]text{
 	"HasRetried":       {"Tasks queued again: %s.", "Tareas de nuevo en cola: %s."},
 	"HasCancelled":     {"Tasks cancelled: %s.", "Tareas canceladas: %s."},
 	"MoreRemain":       {"Time ran out before all tasks were changed. This page continues with the rest.", "El tiempo se agotó antes de cambiar todas las tareas. Esta página continúa con el resto."},
-	"HasPaused":        {"The function is paused.", "La función está en pausa."},
-	"HasResumed":       {"The function continues.", "La función continúa."},
-	"HasDrained":       {"The worker leaves when it has finished its tasks.", "El trabajador se irá cuando termine sus tareas."},
 
 	// One task.
 	"Cancel":        {"Cancel", "Cancelar"},
@@ -302,10 +298,6 @@ var commonWords = map[string]text{
 	"BackfillMeans":    {"Adds the runs of a past period, at most 1,000. Tasks that still exist do not run again.", "Añade las ejecuciones de un periodo pasado, 1.000 como máximo. Las tareas que aún existen no se repiten."},
 	"FromUTC":          {"From (UTC)", "Desde (UTC)"},
 	"ToUTC":            {"To (UTC)", "Hasta (UTC)"},
-	"RunsAdded":        {"Runs added: %s.", "Ejecuciones añadidas: %s."},
-	"RunSkipped":       {"The run was skipped. The last runs show why.", "La ejecución se ha omitido. Las últimas ejecuciones indican el motivo."},
-	"SchedulePaused":   {"The schedule is paused.", "La programación está en pausa."},
-	"ScheduleResumed":  {"The schedule continues.", "La programación continúa."},
 
 	// Try it.
 	"TryMeans":  {"The balancer keeps the task until a worker has run it. You can watch it.", "El balanceador guarda la tarea hasta que un trabajador la ejecute. Puedes observarla."},

@@ -25,14 +25,10 @@ var runWords = map[string]text{
 		"Child tasks that run again with their runs: %s. Runs that would be retried: %s.",
 		"Tareas hijas que se repiten con sus ejecuciones: %s. Ejecuciones que se reintentarían: %s.",
 	},
-	"Handled":       {"%s, handled", "%s, atendida"},
-	"TaskRetried":   {"The task is retried.", "La tarea se reintenta."},
-	"TaskCancelled": {"The task has ended.", "La tarea ha terminado."},
+	"Handled": {"%s, handled", "%s, atendida"},
 
 	// Actions.
 	"SendSignal":    {"Send a signal", "Enviar una señal"},
-	"SignalSent":    {"The signal is sent.", "La señal se ha enviado."},
-	"TaskRunsNow":   {"The task is due now.", "La tarea ya puede empezar."},
 	"RetryFromStep": {"Retry from a step", "Reintentar desde un paso"},
 	"FirstToRepeat": {"First step to repeat", "Primer paso que se repite"},
 	"ShowRepeated":  {"Show what is repeated …", "Ver qué se repite …"},
@@ -195,6 +191,4 @@ var runWords = map[string]text{
 	"MayAnswer":     {"answer %s", "responder a %s"},
 	"SignalsSentBy": {"Signals from", "Señales de"},
 	"AnsweredBy":    {"Answered by", "Respondida por"},
-	"HasApproved":   {"The task is approved.", "La tarea está aprobada."},
-	"HasRejected":   {"The task is rejected.", "La tarea está rechazada."},
 }

@@ -22,7 +22,6 @@ var taskWords = map[string]text{
 	"AlsoDependencies":       {"Further tasks that must run first, and are retried too: %s.", "Otras tareas que deben ejecutarse antes y también se reintentan: %s."},
 	"LeftOutDependents":      {"Dependents that stay cancelled: %s.", "Dependientes que siguen canceladas: %s."},
 	"LeftOutRefused":         {"Tasks that are left out because a dependency can't be retried with them, they are children of runs that can't be retried, or you may not submit them: %s. Retry one by itself to run it or to see why it can't run.", "Tareas que se omiten porque una dependencia no se puede reintentar con ellas, son hijas de ejecuciones que no se pueden reintentar o no tienes permiso para enviarlas: %s. Reintenta una por separado para ejecutarla o ver por qué no es posible."},
-	"HasLeftOut":             {"Tasks left out: %s.", "Tareas omitidas: %s."},
 	"LeftOutNeeded":          {"Tasks that are left out because dependents still need them: %s.", "Tareas que se omiten porque sus dependientes aún las necesitan: %s."},
 	"RetryNotRequested":      {"No attempt followed: the handler did not ask for a retry.", "No hubo otro intento: el manejador no pidió un reintento."},
 	"AttemptsUsed":           {"No attempt followed: the attempts are used up (at most %d).", "No hubo otro intento: se agotaron los intentos (%d como máximo)."},

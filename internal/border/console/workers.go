@@ -71,25 +71,43 @@ func (p *page) workers() (any, error) {
 
 // worker shows one worker at one of its balancers, with the progress of its tasks.
 func (p *page) worker() (any, error) {
-	id, at := p.r.FormValue("id"), p.r.FormValue("at")
-	for token := ""; ; {
-		resp, err := p.api.admin.ListWorkers(p.r.Context(), &pb.ListWorkersRequest{PageToken: token, Cluster: p.wholeCluster()})
+	id := p.r.FormValue("id")
+	connections, err := p.api.findWorker(id, p.r.FormValue("at"), p.wholeCluster())
+	if err != nil {
+		return nil, err
+	}
+	w := connections[0]
+	d := p.describe(w)
+	p.Title, d.Running = strings.TrimSpace(p.T["Worker"]+" "+id+" "+d.At), p.running(w)
+	d.WorkerFigures = p.workerTable(w)
+	return d, nil
+}
+
+// findWorker returns the connections of a worker, of which there is at least one. Unless at is empty, it returns only
+// those to that balancer.
+func (cl *clients) findWorker(id, at string, cluster bool) (connections []*pb.Worker, _ error) {
+	for req := (&pb.ListWorkersRequest{Cluster: cluster}); ; {
+		resp, err := cl.admin.ListWorkers(cl.r.Context(), req)
 		if err != nil {
 			return nil, err
 		}
-		for _, w := range resp.Workers {
-			if w.WorkerId == id && (at == "" || w.Node == at) {
-				d := p.describe(w)
-				p.Title, d.Running = strings.TrimSpace(p.T["Worker"]+" "+id+" "+d.At), p.running(w)
-				d.WorkerFigures = p.workerTable(w)
-				return d, nil
+		listed := resp.GetWorkers()
+		for _, w := range listed {
+			if w.GetWorkerId() == id && (at == "" || w.GetNode() == at) {
+				connections = append(connections, w)
 			}
 		}
-		if token = resp.NextPageToken; token == "" {
-			if slices.Contains(resp.Coverage.GetNodes(), at) {
-				return nil, status.Errorf(codes.NotFound, "worker %s is not connected to %s", short(id, 128), at)
-			}
-			return nil, status.Errorf(codes.NotFound, "worker %s is not connected%s", short(id, 128), cmp.Or(searched(resp.Coverage), " to this balancer"))
+		req.PageToken = resp.GetNextPageToken()
+		passed := len(listed) > 0 && listed[len(listed)-1].GetWorkerId() > id // the list is sorted by ID
+		switch {
+		case req.GetPageToken() != "" && !passed:
+		case len(connections) > 0:
+			return connections, nil
+		case slices.Contains(resp.GetCoverage().GetNodes(), at):
+			return nil, status.Errorf(codes.NotFound, "worker %s is not connected to %s", short(id, 128), at)
+		default:
+			where := cmp.Or(searched(resp.GetCoverage()), " to this balancer")
+			return nil, status.Errorf(codes.NotFound, "worker %s is not connected%s", short(id, 128), where)
 		}
 	}
 }
@@ -135,13 +153,4 @@ func (lc locale) about(w *pb.Worker) string {
 		parts = append(parts, short(k+"="+w.Labels[k], 100))
 	}
 	return strings.Join(parts, " · ")
-}
-
-func (a *action) drain() (next string, err error) {
-	resp, err := a.api.admin.DrainWorker(a.r.Context(), &pb.DrainWorkerRequest{WorkerId: a.r.PostFormValue("worker")})
-	if c := resp.GetCoverage(); len(c.GetSilentNodes())+len(c.GetOutdatedNodes()) > 0 {
-		return "", status.Errorf(codes.Unavailable, "the worker is drained at %s only; %s could not be reached: drain it there too",
-			strings.Join(resp.Nodes, ", "), strings.Join(slices.Concat(c.SilentNodes, c.OutdatedNodes), ", "))
-	}
-	return "/console/workers?notice=HasDrained", err
 }

@@ -8,6 +8,18 @@ document.addEventListener("pointerover", ({target}) => {
 
 document.addEventListener("change", ({target}) => { if (target.matches("[data-submits]")) target.form.requestSubmit(); });
 
+// The pointer aims if it has left the place of the last click, and is on something with a button. Such a page does not
+// move. The style makes new buttons ignore a second click at the same place; a pointer that has moved means them.
+const clickedAt = JSON.parse(sessionStorage.getItem("clicked")) ?? [-99, -99];
+let aims = false;
+document.addEventListener("pointerdown", e => sessionStorage.setItem("clicked", JSON.stringify([e.clientX, e.clientY])));
+document.addEventListener("pointermove", e => {
+  if (Math.hypot(e.clientX - clickedAt[0], e.clientY - clickedAt[1]) < 10) return;
+  document.body.classList.remove("settles");
+  aims = e.pointerType !== "touch" && !!e.target.closest?.("main :is(form[method=post], .button, tr:has(.button))");
+});
+document.documentElement.addEventListener("pointerleave", () => { aims = false; });
+
 // Updates: a stream has the texts of cells and the points of lines that have changed. If rows have come or
 // gone, and always for a run, the page is fetched again and changed in place.
 const live = () => document.getElementById("live");
@@ -27,6 +39,7 @@ function morph(node, to) {
     if (node.data !== to.data) node.data = to.data;
     return;
   }
+  if (node.name === "ticket") return; // both clicks of a double click must send the same
   for (const name of new Set([...node.getAttributeNames(), ...to.getAttributeNames()])) {
     if (name === "open" || node.getAttribute(name) === to.getAttribute(name)) continue;
     if (to.hasAttribute(name)) node.setAttribute(name, to.getAttribute(name));
@@ -42,14 +55,18 @@ function morph(node, to) {
       dropUntil(same);
       morph(same, child);
       at = same.nextSibling;
-    } else node.insertBefore(child, at);
+    } else {
+      if (child.matches?.("form, :has(form)")) child.classList.add("settles");
+      node.insertBefore(child, at);
+    }
   }
   dropUntil(null);
 }
 
 function refresh() {
   const start = performance.now();
-  if (!outdated || paused() || document.hidden || start < due) return;
+  document.getElementById("waits")?.toggleAttribute("hidden", !aims || !outdated || paused());
+  if (!outdated || paused() || aims || document.hidden || start < due) return;
   due = Infinity;
   const request = new XMLHttpRequest(); // it parses the page, which the policy allows no script to do
   request.open("GET", location.href);
@@ -59,7 +76,9 @@ function refresh() {
     const main = request.response?.querySelector("main");
     if (request.status === 0 || request.status === 429 || request.status >= 500) showStale(true);
     else if (request.status !== 200 || !main || new URL(request.responseURL).pathname !== location.pathname) return location.reload(); // the page says why
-    else if (!paused()) {
+    else if (!paused() && !aims) {
+      const notice = document.getElementById("notice");
+      if (notice) main.querySelector(".title").after(notice.cloneNode(true));
       morph(document.querySelector("main"), main);
       connect();
     }

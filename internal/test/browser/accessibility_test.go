@@ -51,6 +51,7 @@ var pages = []string{
 	"bulk?do=retry&state=FAILED", "failures", "try?task=done-1", "moving", "cluster", "settings", "tasks/missing", "signin",
 	"schedules", "schedule?id=nightly", "tasks/invoice", "tasks/invoice-1", "tasks/report", "tasks/order-1042", "approvals",
 	"find?q=sum", "retry?task=seat-1&from=reserve", "tasks/seat-1", "function?name=ocr", "worker?id=ocr-4",
+	"drain?id=worker-1",
 }
 
 // TestPages_EachLanguageAndColourScheme_AreAccessible checks each page against the rules of

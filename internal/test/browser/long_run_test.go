@@ -46,7 +46,7 @@ func TestChat_ManyTurns_KeepsItsOrderAndTakesSignals(t *testing.T) {
 	w.fits("#send > div", "#timeline nav a")
 	must(w, chromedp.SendKeys(chromedp.CSS("#signal-value"), "bye"))
 	w.press("Submit")
-	w.wants("The signal is sent.", "→ bye", "Not needed")
+	w.wants("You have sent the signal", "→ bye", "Not needed")
 	w.open("settings")
 	w.fits("td", "tbody th")
 }
@@ -65,7 +65,7 @@ func TestRetry_RunWithCleanUp_SaysWhatItRepeats(t *testing.T) {
 	w.press("Show what is repeated")
 	w.wants("Repeated\nreserve, pay", "Kept\nquote, release")
 	w.press("Retry")
-	w.wants("The task is retried.")
+	w.wants("You have retried the task")
 	b.client("wait", "seat")
 	w.open("tasks/seat")
 	if text := w.text(); strings.Contains(text, "seat of attempt 1") || !strings.Contains(text, "seat of attempt") {

@@ -227,9 +227,17 @@ func (w *tab) wants(texts ...string) {
 	}
 }
 
+// settling is true while a new button ignores the pointer.
+const settling = `document.getAnimations().some(a => a.animationName === "settle")`
+
 // press clicks the button or link with this text, or else the first that begins with it.
 func (w *tab) press(text string) {
 	w.t.Helper()
+	for limit := time.Now().Add(patience); must(w, chromedp.Evaluate[bool](settling)); time.Sleep(20 * time.Millisecond) {
+		if time.Now().After(limit) {
+			w.t.Fatal("the buttons of the page go on ignoring clicks")
+		}
+	}
 	// An update would remove a mark from the element, so its place in the page is the selector.
 	must(w, chromedp.Click(chromedp.CSS(must(w, chromedp.Evaluate[string](fmt.Sprintf(
 		`{

@@ -32,7 +32,7 @@ func TestConsole_WithAndWithoutScript_Works(t *testing.T) {
 
 		w.open("function?name=sum")
 		w.press("Pause")
-		w.wants("The function is paused.")
+		w.wants("You have paused the function sum.")
 		w.open("try")
 		must(w, chromedp.SendKeys(chromedp.CSS("#function"), "sum"))
 		must(w, chromedp.SendKeys(chromedp.CSS("#payload"), "20,22"))

@@ -38,11 +38,13 @@ type day struct {
 	caches bool
 }
 
+const brokenWorkerDay = "one worker fails at once"
+
 var days = []day{
 	{name: "none", load: 0.6},
 	{name: "twice the capacity", load: 2},
 	{name: "1.2 times the capacity", load: 1.2},
-	{name: "one worker fails at once", load: 0.6, fault: failsAtOnce},
+	{name: brokenWorkerDay, load: 0.6, fault: failsAtOnce},
 	{name: "one hangs", load: 0.6, fault: hangs},
 	{name: "one freezes", load: 0.6, fault: freezes},
 	{name: "one is four times slower", load: 0.6, fault: isSlow},
@@ -64,7 +66,7 @@ type poolSystem struct {
 	start poolStarter
 }
 
-// The titles of the columns that the rows for caches or the headline use too.
+// The titles of the columns that the rows for caches or the README use too.
 const (
 	plainReparto       = "Reparto"
 	recommendedReparto = "Reparto, recommended"
@@ -90,7 +92,7 @@ func badDayTable(z scale) table {
 	length := z.time(dayLength)
 	t := table{
 		name: "bad-day", head: "slots | trouble", columns: []column{possibleCalls},
-		headline: badDayHeadline, waits: length + callerWait,
+		waits: length + callerWait,
 	}
 	for _, system := range poolSystems {
 		t.columns = append(t.columns, column{system.title, percent})

@@ -22,32 +22,32 @@ type callLoad struct {
 	inFlight, size, workers int
 }
 
+// The rows and columns that the README uses too.
+const submitName, requestName = "Reparto, `Submit`", "NATS, `Request`"
+
+var oneCall, manyCalls = column{"one call, p50", duration}, column{"1,024 in flight", count}
+
 func callsTable(z scale) table {
-	const submit, request = "Reparto, `Submit`", "NATS, `Request`"
-	one, many := column{"one call, p50", duration}, column{"1,024 in flight", count}
 	loads := []callLoad{
-		{one, 1, 9, 3},
+		{oneCall, 1, 9, 3},
 		{column{"64 in flight", count}, 64, 9, 3},
-		{many, 1024, 9, 3},
+		{manyCalls, 1024, 9, 3},
 		{column{"1,024, to 999 workers", count}, 1024, 9, z.count(333) * workerProcesses},
 		{column{"16 of 1 MiB", count}, 16, 1 << 20, 3},
 	}
-	t := table{name: "calls", head: "system", headline: func(r results) string {
-		return fmt.Sprintf("A small call in Go takes %s, and %s with `Request` of NATS. With 1,024 in flight, Reparto answers %s calls a second, and NATS %s.",
-			r.cell(submit, one), r.cell(request, one), r.cell(submit, many), r.cell(request, many))
-	}}
+	t := table{name: "calls", head: "system"}
 	for _, l := range loads {
 		t.columns = append(t.columns, l.column)
 	}
 	for _, c := range []callSystem{
-		{submit, (*stage).balancer, "sdk", "sdk"},
-		{request, natsServer(""), "nats-blocking", "nats"},
+		{submitName, (*stage).balancer, "sdk", "sdk"},
+		{requestName, natsServer(""), "nats-blocking", "nats"},
 		{"Reparto, callback (`SubmitFunc`)", (*stage).balancer, "sdk-func", "sdk"},
 		{"NATS, callback", natsServer(""), "nats-async", "nats"},
 		{"gearmand, callback", (*stage).gearmand, "gearman", "gearman"},
 		{"Reparto, unary gRPC without an SDK", (*stage).balancer, "unary", "sdk"},
 	} {
-		r := row{name: c.name, compared: c.name == submit}
+		r := row{name: c.name, compared: c.name == submitName}
 		for _, l := range loads {
 			r.trials = append(r.trials, c.trial(l, z))
 		}

@@ -39,29 +39,14 @@ func (t table) markdown(r results) string {
 	return strings.Join(append(lines, "", note), "\n")
 }
 
-// publish writes the table, its setup and its headline into the repository at root. The setup may be empty.
+// publish writes the table and its setup into the repository at root. The setup may be empty.
 func (t table) publish(root, setup string, r results) error {
-	var machines string
-	err := rewrite(filepath.Join(root, "docs", "benchmarks.md"), func(page string) (string, error) {
+	return rewrite(filepath.Join(root, "docs", "benchmarks.md"), func(page string) (string, error) {
 		page, err := replaced(page, t.name, t.markdown(r)+"\n")
 		if err != nil {
 			return "", err
 		}
-		machines, err = describeMachines(page)
-		if err != nil {
-			return "", err
-		}
 		return withSetup(page, t.name, setup)
-	})
-	if err != nil || t.headline == nil {
-		return err
-	}
-	return rewrite(filepath.Join(root, "README.md"), func(page string) (string, error) {
-		page, err := replaced(page, t.name, t.headline(r)+"\n")
-		if err != nil {
-			return "", err
-		}
-		return replaced(page, "machine", machines+"\n")
 	})
 }
 

@@ -62,30 +62,26 @@ func TestRatios_PreviousRelease_DividesTheMedians(t *testing.T) {
 }
 
 func TestPublish_EachTable_HasItsPlaceInTheManual(t *testing.T) {
-	root, pages := t.TempDir(), []string{"README.md", "docs/benchmarks.md"}
-	read := func(dir, page string) string {
+	const page = "docs/benchmarks.md"
+	read := func(dir string) string {
 		text, err := os.ReadFile(filepath.Join(dir, page))
 		if err != nil {
 			t.Fatal(err)
 		}
 		return string(text)
 	}
-	for _, page := range pages {
-		file := filepath.Join(root, page)
-		if err := errors.Join(os.MkdirAll(filepath.Dir(file), 0o700), os.WriteFile(file, []byte(read(top(), page)), 0o600)); err != nil {
-			t.Fatal(err)
-		}
+	root := t.TempDir()
+	file := filepath.Join(root, page)
+	if err := errors.Join(os.MkdirAll(filepath.Dir(file), 0o700), os.WriteFile(file, []byte(read(top())), 0o600)); err != nil {
+		t.Fatal(err)
 	}
 	for _, of := range allTables(1) {
 		r := results{rounds: 1}
 		if err := of.publish(root, "The setup.", r); err != nil {
 			t.Fatal(err)
 		}
-		if page := read(root, pages[1]); !strings.Contains(page, of.markdown(r)) || strings.Count(page, "The setup.") != 1 {
+		if page := read(root); !strings.Contains(page, of.markdown(r)) || strings.Count(page, "The setup.") != 1 {
 			t.Errorf("%s: want the table, and the setup once, in\n%s", of.name, page)
-		}
-		if of.headline != nil && !strings.Contains(read(root, pages[0]), of.headline(r)) {
-			t.Errorf("%s: the README lacks the headline", of.name)
 		}
 	}
 }

@@ -54,6 +54,10 @@ func buildClient() []string {
 	return []string{"go", "build", "-C", top(), "-o", cached("client"), "./cmd/client"}
 }
 
+func buildNATS() []string {
+	return []string{"go", "build", "-o", cached("nats-server"), natsModule}
+}
+
 // ownBuilds returns the commands that build all that the tables need. It returns nil if one of them needs a system
 // that prepare installs.
 func ownBuilds(tables []table) (builds [][]string) {
@@ -79,8 +83,7 @@ func buildApplications() []string {
 // prepare builds the programs and the SDK, and installs the drivers and what they lack into the cache.
 func prepare(ctx context.Context, withDebian bool) error {
 	commands := [][]string{
-		buildApplications(), buildBalancer(), buildWorker(), buildClient(),
-		{"go", "build", "-o", cached("nats-server"), natsModule},
+		buildApplications(), buildBalancer(), buildWorker(), buildClient(), buildNATS(),
 		{"cp", "-R", filepath.Join(here(), "drivers"), cached()},
 		{"npm", "install", "--prefix", cached("drivers"), "--no-audit", "--no-fund"},
 	}

@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"fmt"
 	"math"
 	"math/rand/v2"
 	"slices"
@@ -82,13 +81,17 @@ var (
 	enqueued = column{"only enqueued", count}
 )
 
+// The rows that the README uses too.
+const (
+	ourBulk   = "Go | Reparto on PostgreSQL, `EnqueueAll` | always"
+	riverBulk = "Go | River, `InsertManyFast` | always"
+)
+
 func jobsTable(z scale) table {
 	const (
 		onFile       = "Go | Reparto | always"
 		jetStream    = "Go | JetStream | every 2 minutes"
 		onPostgres   = "Go | Reparto on PostgreSQL | always"
-		ourBulk      = "Go | Reparto on PostgreSQL, `EnqueueAll` | always"
-		riverBulk    = "Go | River, `InsertManyFast` | always"
 		ourBacklog   = "Go | Reparto on PostgreSQL, `EnqueueAll`, backlog | always"
 		riverBacklog = "Go | River, `InsertManyFast`, backlog | always"
 		typeScript   = "TypeScript | Reparto | always"
@@ -98,15 +101,7 @@ func jobsTable(z scale) table {
 	compared := []string{onFile, onPostgres, ourBacklog, typeScript, threads, asyncio}
 	single := func(tasks int) jobLoad { return jobLoad{z.count(tasks), 1024, 1, 100} }
 	bulk := func(tasks int) jobLoad { return jobLoad{z.count(tasks / 1000), 4, 1000, 100} }
-	t := table{
-		name: "jobs", head: "language | system | syncs", columns: []column{toDone, enqueued},
-		headline: func(r results) string {
-			return fmt.Sprintf("Reparto finishes %s small jobs a second in Go, each synced to disk; JetStream finishes %s without syncing. "+
-				"On PostgreSQL, with bulk enqueues and equal slots, Reparto finishes %s and River %s; with a backlog, %s and %s.",
-				r.cell(onFile, toDone), r.cell(jetStream, toDone), r.cell(ourBulk, toDone), r.cell(riverBulk, toDone),
-				r.cell(ourBacklog, toDone), r.cell(riverBacklog, toDone))
-		},
-	}
+	t := table{name: "jobs", head: "language | system | syncs", columns: []column{toDone, enqueued}}
 	for _, j := range []jobSystem{
 		{onFile, (*stage).balancer, repartoGo, single(90_000)},
 		{jetStream, natsServer(`jetstream { store_dir: "data" }`), jetStreamGo, single(90_000)},

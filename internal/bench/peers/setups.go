@@ -29,7 +29,6 @@ func withHeading(setups []setup, heading, text string) []setup {
 var (
 	headingLine = regexp.MustCompile(`(?m)^#{2,} (.+)$`)
 	setupLine   = regexp.MustCompile(`(?m)^- \*\*(.+?)\.\*\* (.+)$`)
-	machineNote = regexp.MustCompile(`(?m) Machine: (.+?)\.(?: |$)`)
 )
 
 // headingOf returns the heading under which a table of the benchmarks' page stands.
@@ -71,33 +70,4 @@ func withSetup(page, name, text string) (string, error) {
 		fmt.Fprintf(&lines, "- **%s.** %s\n", strings.Join(s.headings, "; "), s.text)
 	}
 	return replaced(page, "setup", lines.String())
-}
-
-// describeMachines returns the README's sentence about the machines that the benchmarks' page names for the tables
-// with a headline.
-func describeMachines(page string) (string, error) {
-	var machines []setup
-	for _, t := range allTables(1) {
-		if t.headline == nil {
-			continue
-		}
-		heading, err := headingOf(page, t.name)
-		if err != nil {
-			return "", err
-		}
-		_, block, _, _ := cutBlock(page, t.name) // headingOf has found the block
-		machine := "an unnamed machine"
-		if note := machineNote.FindStringSubmatch(block); note != nil {
-			machine = note[1]
-		}
-		machines = withHeading(machines, strings.ToLower(heading), machine)
-	}
-	if len(machines) == 1 {
-		return "Callers, servers and workers share " + machines[0].text + ".", nil
-	}
-	var each []string
-	for _, m := range machines {
-		each = append(each, fmt.Sprintf("%s (%s)", m.text, strings.Join(m.headings, "; ")))
-	}
-	return "Callers, servers and workers share " + strings.Join(each, ", or ") + ".", nil
 }

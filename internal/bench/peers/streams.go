@@ -70,7 +70,7 @@ var (
 // streamsTable compares answers that come piece by piece.
 func streamsTable(z scale) table {
 	t := table{
-		name: "streams", head: "streams | in front", headline: streamsHeadline,
+		name: "streams", head: "streams | in front",
 		columns: []column{firstPieceTime, pieceDelay, pieceDelayTail, pieceCost},
 	}
 	for _, streams := range []int{1, manyStreams} {
@@ -85,7 +85,7 @@ func streamsTable(z scale) table {
 // requestsTable compares requests whose answers come at once.
 func requestsTable(z scale) table {
 	t := table{
-		name: "requests", head: "in front", headline: requestsHeadline,
+		name: "requests", head: "in front",
 		columns: []column{replyTime, replyRate, replyCost, manyRate, downloadRate, uploadRate},
 	}
 	measure := func(ctx context.Context, f front) (cells, error) {

@@ -12,11 +12,10 @@ import (
 
 // table is one table of docs/benchmarks.md, with the means to measure it.
 type table struct {
-	name     string
-	head     string // the titles of the cells in a row's name
-	columns  []column
-	rows     []row
-	headline func(results) string // for the README; may be nil
+	name    string
+	head    string // the titles of the cells in a row's name
+	columns []column
+	rows    []row
 	// waits is how long each trial mostly waits. Unless it is 0, all trials of a round run side by side.
 	waits time.Duration
 }

@@ -44,7 +44,6 @@ func TestManual_Commands_PrintWhatThePageShows(t *testing.T) {
 // notEntered are the commands that the test leaves out.
 var notEntered = []string{
 	"go test ./...", // it runs this test
-	"make quick",    // a part of that command
 	// newTerminal does the work of these.
 	"make build CGO_ENABLED=$(go env CGO_ENABLED)", "export PATH=$PWD/bin:$PATH", `cd "$(mktemp -d)"`,
 }

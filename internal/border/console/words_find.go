@@ -13,7 +13,7 @@ var findWords = map[string]text{
 	"ErrorMessage":   {"Message contains", "El mensaje contiene"},
 	"OtherMessages":  {"Tasks with other messages: %s.", "Tareas con otros mensajes: %s."},
 	"DependsOn":      {"Depends on the task", "Depende de la tarea"},
-	"OnlyWaiting":    {"Waits for other tasks or an answer", "Espera otras tareas o una respuesta"},
+	"OnlyWaiting":    {"Waits for tasks or an answer", "Espera tareas o una respuesta"},
 	"OnlyManual":     {"Is a manual task", "Es una tarea manual"},
 	"AllThatMatch":   {"All that match", "Todas las que coinciden"},
 	"SearchGoesOn":   {"Nothing among the newest tasks.", "Nada entre las tareas más recientes."},

@@ -20,8 +20,16 @@ import (
 // the token again, so a token that is revoked ends its sessions. After an error, the connection has
 // no token, although the session may exist.
 func (c *Console) connect(r *http.Request) (grpc.ClientConnInterface, error) {
-	token, err := c.sessions.Token(r.Context(), sessionID(r), !wantsStream(r))
+	token, err := c.sessions.Token(r.Context(), sessionID(r), isActivity(r))
 	return c.o.Connect(r, token), err
+}
+
+// isActivity reports whether a request comes from something that the user has done, and so keeps the session alive.
+// Those by which an open page updates itself do not. Browsers send Sec-Fetch-Dest to all origins that can have the
+// cookie of a session, and it is "empty" for the requests of a script.
+func isActivity(r *http.Request) bool {
+	byScript := wantsStream(r) || r.Header.Get("Sec-Fetch-Dest") == "empty"
+	return r.Method == http.MethodPost || !byScript
 }
 
 // formConn looks up the session for each call. A form may take a minute to arrive and then make

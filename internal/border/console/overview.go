@@ -75,10 +75,11 @@ func (p *page) totals(s *situation, totals *pb.GetServerInfoResponse) []figure {
 		failed.Note += "; "
 	}
 	failed.Note += fmt.Sprintf(p.T["CanBeRetried"], p.bound(s.listed.GetFailedTasks(), s.listed.GetFailedTasksExact()))
+	queued := figure{Key: "queued", Name: p.T["Queued"], Note: p.oldest(totals.GetQueued(), oldest)}
 	return []figure{
 		failed,
-		{Key: "queued", Name: p.T["Queued"], Value: p.number(totals.GetQueued()), Note: p.oldest(totals.GetQueued(), oldest), Path: tasksPath("", "QUEUED")},
-		{Key: "running", Name: p.T["Running"], Value: p.number(totals.GetRunning()), Path: tasksPath("", "RUNNING")},
+		p.linkToTasks(queued, totals.GetQueued(), "", "QUEUED"),
+		p.linkToTasks(figure{Key: "running", Name: p.T["Running"]}, totals.GetRunning(), "", "RUNNING"),
 		{Key: "scheduled", Name: p.T["Scheduled"], Value: p.number(totals.GetScheduled()), Path: tasksPath("", "SCHEDULED")},
 		{Key: "workers", Name: p.T["Workers"], Value: p.number(totals.GetWorkers()), Note: slots, Path: "/console/workers"},
 		{Key: "out", Name: p.T["OutPerSecond"], Value: p.decimal(out), Note: fmt.Sprintf(p.T["SoManyIn"], p.decimal(in))},

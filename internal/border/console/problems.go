@@ -103,7 +103,12 @@ func (p *page) problemRow(l *problemList, found *pb.Problem) problemRow {
 	} else {
 		row.Text += ":"
 	}
-	if found.GetArea() == string(problem.QueuesArea) && detail(found, "waited") != nil {
+	occupant := detail(found, "occupant").GetText()
+	if row.Path == tasksPath(occupant, "RUNNING") && p.api.listsNothing(occupant, "RUNNING") {
+		row.Path = functionPath(occupant)
+	}
+	hasWaited := found.GetArea() == string(problem.QueuesArea) && detail(found, "waited") != nil
+	if hasWaited && !p.api.listsNothing(found.GetFunction(), "QUEUED") {
 		before := l.at.Add(oldestMargin - detail(found, "waited").GetDuration().AsDuration())
 		row.Oldest = withParameter(tasksPath(found.GetFunction(), "QUEUED"), "to", before.Format(timeLayouts[1]))
 	}

@@ -32,6 +32,7 @@ type tasksData struct {
 	Changes                        bool // the caller may change tasks
 	RetryAll, CancelAll, DeleteAll string
 	WithChildren                   string // the path to try if nothing was found among the other tasks
+	LacksCalls                     bool   // the user may look for calls here
 	Unused                         bool   // there is no task at all
 }
 
@@ -74,6 +75,7 @@ func (p *page) listTasks() (any, error) {
 		d.WithChildren = f.withChildren().path()
 	}
 	d.Unused = len(found) == 0 && !f.Any() && token == "" && p.r.FormValue("page") == ""
+	d.LacksCalls = len(found) == 0 || f.State == "QUEUED" || f.State == "RUNNING"
 	if d.Next != "" && len(d.Tasks) > 0 && len(d.Tasks) < tasksPerPage {
 		d.Stopped = p.T["SearchStopped"]
 	}

@@ -20,6 +20,9 @@ var poolWords = map[string]text{
 	"RecentCallErrors":  {"Recent errors of calls", "Errores recientes de llamadas"},
 	"CallOutcome":       {"Outcome", "Resultado"},
 	"CountSince":        {"%s in %s", "%s en %s"},
+	"OnlyCalls":         {"no list: calls are not stored", "sin lista: las llamadas no se guardan"},
+	"IsCall":            {"a call, not stored", "una llamada, no se guarda"},
+	"IsGone":            {"no longer stored", "ya no se guarda"},
 	"CallsNotStored": {
 		"Calls are not stored, so they are not listed here. A function's page has the recent errors of its calls.",
 		"Las llamadas no se guardan, y no aparecen aquí. La página de cada función tiene sus errores recientes.",

@@ -113,7 +113,8 @@ func (p *page) function() (any, error) {
 	}, nil
 }
 
-func (lc locale) functionFigures(s *situation, f *pb.Function) []figure {
+func (p *page) functionFigures(s *situation, f *pb.Function) []figure {
+	lc := p.locale
 	stored := s.failures(f.Name)
 	failed := lc.failedFigure(s, f.Name, stored)
 	failed.Path = tasksPath(f.Name, "FAILED")
@@ -123,15 +124,12 @@ func (lc locale) functionFigures(s *situation, f *pb.Function) []figure {
 	times := func(key, word string, l *pb.Latency) figure {
 		return figure{Key: key, Name: lc.T[word], Value: lc.span(l.GetP50()), Note: fmt.Sprintf(lc.T["P99Is"], lc.span(l.GetP99()))}
 	}
+	queued := figure{Key: "Queued", Name: lc.T["Queued"], Note: lc.oldest(f.Queued, f.OldestAge.AsDuration())}
+	slots := fmt.Sprintf(lc.T["WorkersAndSlots"], lc.number(int64(f.Workers)), lc.number(int64(f.FreeSlots)))
+	running := figure{Key: "Running", Name: lc.T["Running"], Note: slots}
 	return []figure{
-		{
-			Key: "Queued", Name: lc.T["Queued"], Value: lc.number(f.Queued), Path: tasksPath(f.Name, "QUEUED"),
-			Note: lc.oldest(f.Queued, f.OldestAge.AsDuration()),
-		},
-		{
-			Key: "Running", Name: lc.T["Running"], Value: lc.number(f.Running), Path: tasksPath(f.Name, "RUNNING"),
-			Note: fmt.Sprintf(lc.T["WorkersAndSlots"], lc.number(int64(f.Workers)), lc.number(int64(f.FreeSlots))),
-		},
+		p.linkToTasks(queued, f.Queued, f.Name, "QUEUED"),
+		p.linkToTasks(running, f.Running, f.Name, "RUNNING"),
 		failed,
 		times("wait", "WaitP50", f.DispatchLatency),
 		times("run", "RunP50", f.RunTime),

@@ -31,6 +31,7 @@ type tickData struct{ Local, UTC string }
 type scheduleRunData struct {
 	Time                  template.HTML
 	Cause, Status, TaskID string
+	TaskIsGone            bool
 	State                 *stateData // nil unless the task has ended
 }
 
@@ -69,7 +70,9 @@ func (p *page) schedule() (any, error) {
 		return nil, err
 	}
 	p.Title += " " + resp.Schedule.ScheduleId
-	return p.describeSchedule(resp.Schedule), nil
+	d := p.describeSchedule(resp.Schedule)
+	p.api.markGoneTasks(d.Runs)
+	return d, nil
 }
 
 // allows reports whether the caller is an administrator, or one of the patterns of a right

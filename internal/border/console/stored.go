@@ -28,6 +28,20 @@ func (cl *clients) missingTasks(ids []string) map[string]bool {
 	return missing
 }
 
+// markGoneTasks marks the runs of a schedule whose tasks were deleted, or have passed their retention.
+func (cl *clients) markGoneTasks(runs []scheduleRunData) {
+	var ids []string
+	for _, r := range runs {
+		if r.TaskID != "" {
+			ids = append(ids, r.TaskID)
+		}
+	}
+	missing := cl.missingTasks(ids)
+	for i := range runs {
+		runs[i].TaskIsGone = missing[runs[i].TaskID]
+	}
+}
+
 // listsNothing reports whether tasksPath leads to an empty list.
 func (cl *clients) listsNothing(function, state string) bool {
 	selected, err := (&filter{Function: function, State: state}).wire()

@@ -36,7 +36,7 @@ type workerData struct {
 
 type runningData struct {
 	ID, Function, For, Progress string
-	Cancelled                   bool
+	Cancelled, IsCall           bool
 }
 
 func workerPath(w *pb.Worker) string {
@@ -115,13 +115,21 @@ func (lc locale) describe(w *pb.Worker) workerData {
 	}
 }
 
-func (lc locale) running(w *pb.Worker) (all []runningData) {
+func (p *page) running(w *pb.Worker) (all []runningData) {
+	var ids []string
+	for _, r := range w.Running {
+		ids = append(ids, r.TaskId)
+	}
+	var calls map[string]bool
+	if !p.update { // a new row makes the browser load the page
+		calls = p.api.missingTasks(ids)
+	}
 	for _, r := range w.Running {
 		progress := ""
 		if r.ProgressPercent > 0 || r.ProgressMessage != "" {
-			progress = lc.decimal(r.ProgressPercent) + " % " + short(r.ProgressMessage, 100)
+			progress = p.decimal(r.ProgressPercent) + " % " + short(r.ProgressMessage, 100)
 		}
-		all = append(all, runningData{r.TaskId, r.Function, lc.span(r.RunningFor), progress, r.Cancelled})
+		all = append(all, runningData{r.TaskId, r.Function, p.span(r.RunningFor), progress, r.Cancelled, calls[r.TaskId]})
 	}
 	return all
 }

@@ -1,10 +1,13 @@
 package console
 
 import (
+	"net/http"
 	"slices"
 	"strings"
 
 	pb "reparto/gen/reparto/v1"
+	"reparto/internal/api/auth"
+	"reparto/internal/wire/forward"
 )
 
 // entry is a page in the menu or the footer.
@@ -21,7 +24,7 @@ func (p *page) navigation() (menu, footer []link) {
 	if p.info == nil {
 		return nil, nil
 	}
-	tasks := p.May.Observe || p.May.Submit
+	tasks := p.MaySearch()
 	menu = p.links([]entry{
 		{"Overview", p.May.Observe, []string{""}},
 		{"Tasks", tasks, []string{"tasks", "bulk", "try", "retry"}},
@@ -36,6 +39,26 @@ func (p *page) navigation() (menu, footer []link) {
 		{"Settings", p.May.Observe, []string{"settings"}},
 		{"Moving", p.May.Observe && p.usesText(), []string{"moving"}},
 	})
+}
+
+// land leads a caller that may not see the overview to the first page of its menu, or says that it has none.
+func (p *page) land(w http.ResponseWriter) {
+	menu, _ := p.navigation()
+	if len(menu) > 0 {
+		redirect(w, p.r, menu[0].Path)
+		return
+	}
+	p.Title, p.Live = p.T["NoPages"], false
+	p.write(w, http.StatusOK, "noPages")
+}
+
+// MaySearch reports whether the caller may list tasks.
+func (d *pageData) MaySearch() bool { return d.May.Observe || d.May.Submit }
+
+// MayEnqueue reports whether pages offer a new task of a function. An HTTP server takes requests, and no tasks.
+func (d *pageData) MayEnqueue(function string) bool {
+	isAllowed := d.Caller == nil || auth.Matches(d.Caller.GetSubmit(), function)
+	return isAllowed && !forward.IsFunction(function)
 }
 
 func (p *page) links(entries []entry) (all []link) {

@@ -148,18 +148,15 @@ var codeOf = map[codes.Code]int{
 }
 
 // fail shows an error. It redirects callers without valid credentials to the sign-in page,
-// and from the overview to the list of tasks or approvals those that may not see the former.
+// and from the overview to another page those that may not see it.
 func (p *page) fail(w http.ResponseWriter, err error) {
 	st := status.Convert(err)
 	switch {
 	case st.Code() == codes.Unauthenticated && p.r.Method == http.MethodGet:
 		redirect(w, p.r, "/console/signin?back="+url.QueryEscape(p.Path))
 		return
-	case st.Code() == codes.PermissionDenied && p.r.URL.Path == "/console/" && p.May.Submit:
-		redirect(w, p.r, "/console/tasks")
-		return
-	case st.Code() == codes.PermissionDenied && p.r.URL.Path == "/console/" && p.May.Answer:
-		redirect(w, p.r, "/console/approvals")
+	case st.Code() == codes.PermissionDenied && p.r.URL.Path == "/console/" && !p.May.Observe:
+		p.land(w)
 		return
 	}
 	code, ok := codeOf[st.Code()]

@@ -25,7 +25,7 @@ type taskData struct {
 	Failure                *named // a reason and a message
 	Changes, Cancel, Retry bool
 	AwaitsQuestion         bool // on this page, and nothing else
-	RunNow                 bool
+	RunNow, Copy           bool
 	Harmless               bool // the Failure needs no action
 	Signal                 *signalForm
 	Cause                  *causeData
@@ -109,6 +109,7 @@ func (p *page) task() (any, error) {
 	d.Changes, d.Cancel, d.Retry = p.mayChange(t), !final, final && t.State != pb.TaskState_TASK_STATE_SUCCEEDED && !notNeeded
 	d.RunNow, d.Signal = waitsOnlyForTime(x) || t.GetStepBackoff(), p.signalForm(t)
 	d.FailedSteps = p.failedSteps(t, d.offersPlainRetry())
+	d.Copy = p.MayEnqueue(t.Function) && !t.ContentWithheld
 	d.Harmless = d.Run.Handled || notNeeded
 	if d.Run.Handled {
 		d.State = p.handledState(runs.StateOf(t, p.now()))

@@ -19,6 +19,14 @@ var findWords = map[string]text{
 	"SearchGoesOn":   {"Nothing among the newest tasks.", "Nada entre las tareas más recientes."},
 	"ContinueSearch": {"Search further", "Seguir buscando"},
 
+	"NoPages": {"No page for this token", "Ninguna página para este token"},
+	"NoPagesMeans": {
+		"The console needs one of the rights observe, administer, submit, answer and schedule. " +
+			"Sign out, and sign in with a token that has one.",
+		"La consola necesita uno de los permisos observe, administer, submit, answer y schedule. " +
+			"Cierra la sesión, y entra con un token que tenga alguno.",
+	},
+
 	"FirstSteps": {"First steps", "Primeros pasos"},
 	"ConnectWorker": {
 		"Connect a worker. This one offers the functions echo, sleep and sum:",

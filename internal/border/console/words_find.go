@@ -13,11 +13,19 @@ var findWords = map[string]text{
 	"ErrorMessage":   {"Message contains", "El mensaje contiene"},
 	"OtherMessages":  {"Tasks with other messages: %s.", "Tareas con otros mensajes: %s."},
 	"DependsOn":      {"Depends on the task", "Depende de la tarea"},
-	"OnlyWaiting":    {"Waits for other tasks or an answer", "Espera otras tareas o una respuesta"},
+	"OnlyWaiting":    {"Waits for tasks or an answer", "Espera tareas o una respuesta"},
 	"OnlyManual":     {"Is a manual task", "Es una tarea manual"},
 	"AllThatMatch":   {"All that match", "Todas las que coinciden"},
 	"SearchGoesOn":   {"Nothing among the newest tasks.", "Nada entre las tareas más recientes."},
 	"ContinueSearch": {"Search further", "Seguir buscando"},
+
+	"NoPages": {"No page for this token", "Ninguna página para este token"},
+	"NoPagesMeans": {
+		"The console needs one of the rights observe, administer, submit, answer and schedule. " +
+			"Sign out, and sign in with a token that has one.",
+		"La consola necesita uno de los permisos observe, administer, submit, answer y schedule. " +
+			"Cierra la sesión, y entra con un token que tenga alguno.",
+	},
 
 	"FirstSteps": {"First steps", "Primeros pasos"},
 	"ConnectWorker": {

@@ -1,6 +1,7 @@
 package console
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -83,7 +84,7 @@ func readForm(w http.ResponseWriter, r *http.Request) error {
 // once makes the change of a form, or returns the outcome that a copy of the form has had. A program that sends no
 // ticket and no version gets neither check.
 func (c *Console) once(a *action, id formID, do func(*action) (outcome, error)) (outcome, error) {
-	release, err := c.turns.take(a.r.Context(), a.subject.word+a.subject.page)
+	release, err := c.turns.take(a.r.Context(), a.subject.word+cmp.Or(a.subject.name, string(id[:])))
 	if err != nil {
 		return outcome{}, status.FromContextError(err).Err()
 	}
@@ -147,7 +148,8 @@ func (c *Console) logForm(p *page, err error) {
 		"member", p.Caller.GetMember())
 }
 
-// logged returns the fields of a form for the log: without payloads, answers and versions, and of metadata only the size.
+// logged returns the fields of a form for the log: without payloads, answers and versions, and of metadata only the
+// size.
 func logged(form url.Values) string {
 	form = maps.Clone(form)
 	delete(form, "payload")

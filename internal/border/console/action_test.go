@@ -367,6 +367,21 @@ func TestSchedule_AnotherOperatorHasPausedIt_NoFormActs(t *testing.T) {
 	}
 }
 
+func TestTrigger_AnotherScheduleHasTheID_DoesNothing(t *testing.T) {
+	s := open(t, memory.New(), nil)
+	s.putSchedule("nightly")
+	form, theirs := s.form("schedule?id=nightly", "schedule/trigger"), s.other().schedules
+	if _, err := theirs.DeleteSchedule(t.Context(), &pb.DeleteScheduleRequest{ScheduleId: "nightly"}); err != nil {
+		t.Fatal(err)
+	}
+	another := &pb.Schedule{ScheduleId: "nightly", Cron: []string{"0 0 * * *"}, Task: &pb.EnqueueTask{Function: "purge"}}
+	if _, err := theirs.PutSchedule(t.Context(), &pb.PutScheduleRequest{Schedule: another}); err != nil {
+		t.Fatal(err)
+	}
+	_, _, page := form.send()
+	shows(t, page, nothingDone, "purge", "!nightly@")
+}
+
 func TestTrigger_CopyReachesAnotherBalancer_AddsOneRun(t *testing.T) {
 	s := open(t, memory.New(), nil)
 	s.putSchedule("nightly")

@@ -38,7 +38,7 @@ func redirectWith(w http.ResponseWriter, r *http.Request, to string, n notice) {
 // takeNotice returns the notice that a browser has for its next page, and makes the browser forget it.
 func takeNotice(w http.ResponseWriter, r *http.Request) notice {
 	sent, err := r.Cookie(noticeCookie)
-	if err != nil || isPoll(r) {
+	if err != nil || !isActivity(r) {
 		return notice{}
 	}
 	setNoticeCookie(w, r, "", -1)
@@ -56,5 +56,3 @@ func setNoticeCookie(w http.ResponseWriter, r *http.Request, value string, secon
 		HttpOnly: true, SameSite: http.SameSiteLaxMode,
 	})
 }
-
-func isPoll(r *http.Request) bool { return r.Header.Get("Sec-Fetch-Dest") == "empty" }

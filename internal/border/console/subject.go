@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net/url"
 	"slices"
-	"strconv"
 	"strings"
 
 	"google.golang.org/protobuf/proto"
@@ -84,11 +83,14 @@ func (a *action) aboutPause() subject {
 	return subject{word: "TheFunction", name: name, page: functionPath(name)}
 }
 
-func limitsVersion(l *pb.FunctionLimits) string {
-	encoded, _ := proto.MarshalOptions{Deterministic: true}.Marshal(l) // the balancer has sent it, so it is valid
+// digest returns a version that changes with the content of a message.
+func digest(m proto.Message) string {
+	encoded, _ := proto.MarshalOptions{Deterministic: true}.Marshal(m) // the balancer has sent it, so it is valid
 	sum := sha256.Sum256(encoded)
 	return hex.EncodeToString(sum[:12])
 }
+
+func limitsVersion(l *pb.FunctionLimits) string { return digest(l) }
 
 func (a *action) aboutLimits() subject {
 	name := a.r.PostFormValue("function")
@@ -118,7 +120,12 @@ func (a *action) aboutWorker() subject {
 	return s
 }
 
-func scheduleVersion(s *pb.Schedule) string { return strconv.FormatInt(s.GetVersion(), 10) }
+// scheduleVersion includes the definition, since the version of a schedule that is deleted and put begins again.
+func scheduleVersion(s *pb.Schedule) string {
+	return digest(&pb.Schedule{
+		Version: s.GetVersion(), Task: s.GetTask(), Cron: s.GetCron(), Every: s.GetEvery(), TimeZone: s.GetTimeZone(),
+	})
+}
 
 func (a *action) aboutSchedule() subject {
 	id := a.r.PostFormValue("id")

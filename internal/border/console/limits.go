@@ -30,11 +30,11 @@ var limitGroups = []struct {
 }{
 	{"FunctionLimits", []string{"max-running", "rate", "burst"}},
 	{"KeyLimits", []string{"key-max-running", "key-rate", "key-burst"}},
-	{"LimitsForKeys", []string{"key-max-running-for", "key-rate-for", "key-burst-for", "key-weight"}},
 	{"AtALimit", []string{"on-limit", "admit", "scope"}},
 	{"OrderOfKeys", []string{"key-order", "key-debounce", "key-debounce-max"}},
 	{"Balancing", []string{"balance", "max-wait"}},
 	{"TaskDefaults", []string{"default-max-attempts", "default-attempt-timeout", "default-retention"}},
+	{"LimitsForKeys", []string{"key-max-running-for", "key-rate-for", "key-burst-for", "key-weight"}},
 }
 
 type limitGroup struct {

@@ -31,7 +31,7 @@ func (p *page) navigation() (menu, footer []link) {
 		{"FailuresKind", tasks, []string{"failures"}},
 		{"Approvals", tasks || p.May.Answer, []string{"approvals"}},
 		{"Functions", p.May.Observe, []string{"functions", "function", "limits"}},
-		{"Workers", p.May.Observe, []string{"workers", "worker"}},
+		{"Workers", p.May.Observe, []string{"workers", "worker", "drain"}},
 		{"Schedules", p.May.Observe || len(p.Caller.GetSchedule()) > 0, []string{"schedules", "schedule"}},
 	})
 	return menu, p.links([]entry{

@@ -76,13 +76,10 @@ func (f *flags) check() ([]conformance.Row, error) {
 	}
 	if f.known != "" {
 		text, err := os.ReadFile(f.known)
-		if err == nil {
-			text, err = textfile.Text(text)
-		}
 		if err != nil {
 			return nil, fmt.Errorf("--known: %w", err)
 		}
-		for line := range strings.Lines(string(text)) {
+		for line := range strings.Lines(string(textfile.Text(text))) {
 			line, _, _ = strings.Cut(line, "#")
 			for pattern := range strings.FieldsSeq(line) {
 				rows, err := conformance.Select(pattern)

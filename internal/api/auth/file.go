@@ -64,10 +64,7 @@ func readFile(path string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	if text, err = textfile.Text(text); err != nil {
-		return nil, fmt.Errorf("%s: %w", path, err)
-	}
-	return text, nil
+	return textfile.Text(text), nil
 }
 
 // reader builds rules from a file.

@@ -69,9 +69,7 @@ func InBody(r *http.Request) (string, error) {
 	if _, of, _ := mime.ParseMediaType(r.Header.Get("Content-Type")); of["boundary"] != "" {
 		return inParts(multipart.NewReader(bytes.NewReader(body), of["boundary"])), nil
 	}
-	if text, err := textfile.Text(body); err == nil {
-		body = text
-	}
+	body = textfile.Text(body)
 	object := json.NewDecoder(bytes.NewReader(body))
 	if first, _ := object.Token(); first == json.Delim('{') {
 		return inMembers(object), nil

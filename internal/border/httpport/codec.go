@@ -65,10 +65,7 @@ func (text) MarshalAppend(to []byte, m any) ([]byte, error) {
 }
 
 func (text) Unmarshal(data []byte, m any) error {
-	data, err := textfile.Text(data)
-	if err != nil {
-		return keep(m, api.InvalidBody("body", err.Error()))
-	}
+	data = textfile.Text(data)
 	if len(data) == 0 {
 		data = []byte("{}") // curl -d '' means a request without fields
 	}

@@ -29,15 +29,7 @@ func Read(ctx context.Context, name string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return textOf(name, saved)
-}
-
-func textOf(name string, saved []byte) ([]byte, error) {
-	text, err := textfile.Text(saved)
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", name, err)
-	}
-	return text, nil
+	return textfile.Text(saved), nil
 }
 
 // ReadBytes returns the content of a file of at most MaxSize bytes; a larger file is an
@@ -84,7 +76,7 @@ func ReadAgain(name string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return textOf(name, saved)
+	return textfile.Text(saved), nil
 }
 
 // Again reports whether the file can be read more than once: it exists and is a regular

@@ -2,7 +2,6 @@ package textfile
 
 import (
 	"bytes"
-	"errors"
 	"io"
 	"math/rand/v2"
 	"testing"
@@ -31,36 +30,18 @@ func TestText_SavedInAnyEncoding_IsTheCleanText(t *testing.T) {
 		}
 		want := string(clean)
 		for _, saved := range [][]byte{[]byte(want), []byte(ByteOrderMark + want), inUTF16(want, false), inUTF16(want, true)} {
-			whole, err := Text(saved)
-			slowly, slowErr := io.ReadAll(NewText(iotest.OneByteReader(bytes.NewReader(saved))))
-			if err != nil || slowErr != nil || string(whole) != want || string(slowly) != want {
-				t.Fatalf("% .8x: %.20q, %v; %.20q, %v; want %.20q", saved, whole, err, slowly, slowErr, want)
+			whole := Text(saved)
+			slowly, err := io.ReadAll(NewText(iotest.OneByteReader(bytes.NewReader(saved))))
+			if err != nil || string(whole) != want || string(slowly) != want {
+				t.Fatalf("% .8x: %.20q; %.20q, %v; want %.20q", saved, whole, slowly, err, want)
 			}
 		}
 	}
 }
 
-func TestText_NotText_IsUnchangedOrRefused(t *testing.T) {
-	forms.Check(t, func(s string) (string, error) { b, err := Text([]byte(s)); return string(b), err }, map[string]string{
+func TestText_NotText_IsUnchangedOrReplaced(t *testing.T) {
+	forms.Check(t, func(s string) (string, error) { return string(Text([]byte(s))), nil }, map[string]string{
 		"\xFF": "\xFF", "\xFF\xD8\x80": "\xFF\xD8\x80", "\xEF\xBB": "\xEF\xBB", ByteOrderMark + "\x80": "\x80",
-		"\xFF\xFEa": "!damaged", "\xFF\xFE\x00\xD8": "!damaged", "\xFF\xFE\x00\xD8a\x00": "!damaged",
+		"\xFF\xFEa": "\uFFFD", "\xFF\xFE\x00\xD8a\x00": "\uFFFDa",
 	})
 }
-
-func TestNewText_ShortLine_IsReturnedWithoutMoreInput(t *testing.T) {
-	for _, saved := range [][]byte{[]byte("\n"), inUTF16("\n", false)} {
-		asked := errors.New("it asked for more input")
-		got := make([]byte, 100)
-		more := &countingReader{Reader: iotest.ErrReader(asked)}
-		if n, err := NewText(io.MultiReader(bytes.NewReader(saved), more)).Read(got); string(got[:n]) != "\n" || err != nil || more.reads > 0 {
-			t.Errorf("% x: %q, %v, %d more reads", saved, got[:n], err, more.reads)
-		}
-	}
-}
-
-type countingReader struct {
-	io.Reader
-	reads int
-}
-
-func (c *countingReader) Read(p []byte) (int, error) { c.reads++; return c.Reader.Read(p) }

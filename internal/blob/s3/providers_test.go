@@ -70,7 +70,7 @@ func google(w http.ResponseWriter, r *http.Request, next http.Handler) {
 }
 
 var cloudflare = refusing(http.StatusNotImplemented, "NotImplemented", func(r *http.Request) bool {
-	return r.URL.Query().Has("partNumber") && r.Header.Get(checksumHeader) != ""
+	return r.URL.Query().Has("partNumber") && r.Header.Get("X-Amz-Checksum-Sha256") != ""
 })
 
 func TestCheck_Providers_PassAndLeaveNothing(t *testing.T) {

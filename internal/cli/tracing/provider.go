@@ -23,6 +23,7 @@ import (
 	"go.opentelemetry.io/otel/sdk/resource"
 	sdk "go.opentelemetry.io/otel/sdk/trace"
 	"go.opentelemetry.io/otel/trace"
+	"golang.org/x/time/rate"
 
 	"reparto/internal/host/smallfile"
 )
@@ -42,12 +43,18 @@ type Options struct {
 // dropped if its queue is full (by default at 2,048 spans), so the collector never delays
 // the program. A nil Provider creates no spans.
 type Provider struct {
-	sdk    *sdk.TracerProvider
-	export *retryingExporter
+	sdk *sdk.TracerProvider
+	log *slog.Logger
 }
 
 // closeTimeout limits the duration of Close.
 const closeTimeout = 5 * time.Second
+
+// retries end within closeTimeout, so that a short command logs why its spans were lost. By default, the exporters
+// would wait 5 s before their first retry.
+var retries = otlptracehttp.RetryConfig{
+	Enabled: true, InitialInterval: 250 * time.Millisecond, MaxInterval: time.Second, MaxElapsedTime: 2 * time.Second,
+}
 
 // Open creates a Provider from the environment variables. It returns nil and no error if
 // they do not enable tracing. It does not wait for the collector. An error names the
@@ -63,10 +70,10 @@ func Open(ctx context.Context, o Options) (*Provider, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := &Provider{export: newRetryingExporter(exporter, o.Log)}
-	// This handler receives the SDK's errors about its variables, and the collector's
-	// about single spans.
-	otel.SetErrorHandler(newErrorLog(o.Log))
+	errorLog := rate.Sometimes{First: 10, Interval: time.Minute}
+	otel.SetErrorHandler(otel.ErrorHandlerFunc(func(err error) { // receives the SDK's errors about its variables
+		errorLog.Do(func() { o.Log.Warn("traces", "error", err) })
+	}))
 	attributes := []attribute.KeyValue{attribute.String("service.name", o.Service)}
 	if o.Version != "" {
 		attributes = append(attributes, attribute.String("service.version", o.Version))
@@ -76,8 +83,8 @@ func Open(ctx context.Context, o Options) (*Provider, error) {
 	if err != nil {
 		o.Log.Warn("traces tell less than they should of where they come from", "error", err)
 	}
-	p.sdk = sdk.NewTracerProvider(sdk.WithResource(about), sdk.WithBatcher(p.export))
-	return p, nil
+	provider := sdk.NewTracerProvider(sdk.WithResource(about), sdk.WithBatcher(newCountingExporter(exporter, o.Log)))
+	return &Provider{sdk: provider, log: o.Log}, nil
 }
 
 // enabled reports whether the environment enables tracing. As OpenTelemetry specifies, it warns
@@ -110,13 +117,13 @@ func newExporter(ctx context.Context, log *slog.Logger) (sdk.SpanExporter, error
 		return nil, err
 	}
 	switch strings.ToLower(strings.TrimSpace(protocol)) {
-	case "grpc": // no retries here: retryingExporter does that
-		return otlptracegrpc.New(ctx, otlptracegrpc.WithRetry(otlptracegrpc.RetryConfig{}))
+	case "grpc":
+		return otlptracegrpc.New(ctx, otlptracegrpc.WithRetry(otlptracegrpc.RetryConfig(retries)))
 	case "http/protobuf":
 	default:
 		log.Warn("OTEL_EXPORTER_OTLP_PROTOCOL is not supported, so traces are sent by http/protobuf; give that or grpc", "protocol", protocol)
 	}
-	return otlptracehttp.New(ctx, otlptracehttp.WithRetry(otlptracehttp.RetryConfig{}))
+	return otlptracehttp.New(ctx, otlptracehttp.WithRetry(retries))
 }
 
 // checkFiles checks the files that the exporters will read, because they read them
@@ -145,17 +152,15 @@ func (p *Provider) Tracers() trace.TracerProvider {
 	return p.sdk
 }
 
-// Close exports the remaining spans, without retries. It blocks for at most 5 s.
+// Close exports the remaining spans. It blocks for at most 5 s.
 func (p *Provider) Close() {
 	if p == nil {
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
 	defer cancel()
-	p.export.leave()
-	// retryingExporter has already logged failed exports; only the time limit is reported
-	// here.
+	// countingExporter has already logged failed exports.
 	if err := p.sdk.Shutdown(ctx); errors.Is(err, context.DeadlineExceeded) {
-		p.export.log.Warn("the collector did not take the last traces in time", "within", closeTimeout)
+		p.log.Warn("the collector did not take the last traces in time", "within", closeTimeout)
 	}
 }

@@ -11,6 +11,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/time/rate"
+
 	"reparto/internal/host/listen"
 )
 
@@ -32,8 +34,9 @@ type port struct {
 	draining bool
 	open     map[*reader]struct{} // the readers that drain stops
 	count    int
-	warned   time.Time // when refused connections were last logged
-	failed   time.Time // when mayWarn last returned true
+
+	fullLog rate.Sometimes // for refused connections
+	peerLog rate.Sometimes // see mayWarn
 }
 
 // openPort binds address for name ("clients" or "workers"). It returns nil if address is
@@ -51,6 +54,7 @@ func openPort(o Options, address, name string) (*port, error) {
 		l: l, log: o.Log, name: name, max: o.MaxConnections, tls: o.TLS, handshake: o.HandshakeTimeout,
 		keepAlive: net.KeepAliveConfig{Enable: o.KeepAlive > 0, Idle: o.KeepAlive, Interval: o.KeepAlive, Count: 3},
 		closed:    make(chan struct{}), open: make(map[*reader]struct{}),
+		fullLog: rate.Sometimes{Interval: 10 * time.Second}, peerLog: rate.Sometimes{Interval: time.Second},
 	}, nil
 }
 
@@ -137,10 +141,9 @@ func (p *port) enter() bool {
 		p.count++
 		return true
 	}
-	if time.Since(p.warned) > 10*time.Second { // not for every refused connection
-		p.warned = time.Now()
+	p.fullLog.Do(func() {
 		p.log.Warn("too many connections; refusing more until one leaves", "port", p.name, "connections", p.max)
-	}
+	})
 	return false
 }
 

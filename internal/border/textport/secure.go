@@ -6,7 +6,6 @@ import (
 	"errors"
 	"io"
 	"net"
-	"time"
 )
 
 // secure returns the connection with TLS if the port uses it. It blocks for the
@@ -40,12 +39,7 @@ func (p *port) secure(ctx context.Context, plain net.Conn) (conn net.Conn, ok bo
 
 // mayWarn reports whether a failed handshake or an HTTP request may be logged as a warning:
 // at most one a second, because any peer can cause them.
-func (p *port) mayWarn() bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if time.Since(p.failed) < time.Second {
-		return false
-	}
-	p.failed = time.Now()
-	return true
+func (p *port) mayWarn() (isDue bool) {
+	p.peerLog.Do(func() { isDue = true })
+	return isDue
 }

@@ -10,6 +10,8 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/time/rate"
+
 	"reparto/internal/wire/forward"
 )
 
@@ -53,8 +55,8 @@ type monitor struct {
 	open    int           // requests between enter and leave
 	// failures counts the requests that have cast doubt. A probe says nothing about those after its start.
 	failures uint64
-	warned   time.Time // when the log last said that the server is not ready; zero while it is
-	cause    string    // of that line
+	cause    string          // why the server is not ready
+	causeLog *rate.Sometimes // for the warning with that cause; nil while the server is ready
 }
 
 func newMonitor(s *Server, log *slog.Logger) *monitor {
@@ -179,26 +181,28 @@ func (m *monitor) check(ctx context.Context) {
 	err := m.probe(ctx)
 	switch {
 	case ctx.Err() != nil:
-	case err != nil && m.fail(err):
-		m.log.Warn("the server is not ready, so the worker takes no requests", "url", m.server.URL(), "error", err)
-	case err == nil && m.pass(failures):
+	case err != nil:
+		m.fail(err).Do(func() {
+			m.log.Warn("the server is not ready, so the worker takes no requests", "url", m.server.URL(), "error", err)
+		})
+	case m.pass(failures):
 		m.log.Info("the server is ready", "url", m.server.URL())
 	}
 }
 
-// fail applies a bad probe, and reports whether to log that. A server that starts has one cause after another.
-func (m *monitor) fail(cause error) bool {
+// fail applies a bad probe, and returns the throttle for its warning. Each new cause is logged at once, because a
+// server that starts has one after another.
+func (m *monitor) fail(cause error) *rate.Sometimes {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.set(notReady)
 	for errors.Unwrap(cause) != nil { // without the ports of one connection
 		cause = errors.Unwrap(cause)
 	}
-	if time.Since(m.warned) < remindAfter && cause.Error() == m.cause {
-		return false
+	if m.causeLog == nil || cause.Error() != m.cause {
+		m.cause, m.causeLog = cause.Error(), &rate.Sometimes{Interval: remindAfter}
 	}
-	m.warned, m.cause = time.Now(), cause.Error()
-	return true
+	return m.causeLog
 }
 
 // pass applies a good probe that began after so many failures, and reports whether it has ended a pause.
@@ -210,7 +214,7 @@ func (m *monitor) pass(failures uint64) bool {
 	}
 	was := m.state
 	m.set(ready)
-	m.warned = time.Time{}
+	m.causeLog = nil
 	return was == notReady
 }
 

@@ -7,6 +7,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/time/rate"
+
 	"reparto/internal/core/balance"
 	"reparto/internal/core/task"
 	"reparto/internal/engine/problem"
@@ -80,15 +82,16 @@ type reader struct {
 	overdue       int       // how many of the running reads hang
 	links, copies blobReads // URLs and contents of payloads in the blob store
 
-	logged     time.Time // when a failure was last logged
-	suppressed int       // failures since then that were not logged
+	failureLog rate.Sometimes
+	unlogged   int // failures since the last log line
 }
 
 func newReader(o *Options) reader {
 	ctx, cancel := context.WithCancel(context.Background()) // reads last as long as the Dispatcher
 	return reader{
 		ctx: ctx, cancel: cancel, results: make(chan struct{}, resultReads),
-		links: blobReads{most: maxLinks}, copies: blobReads{most: maxCopies, contents: true},
+		failureLog: rate.Sometimes{Interval: readRetryPause},
+		links:      blobReads{most: maxLinks}, copies: blobReads{most: maxCopies, contents: true},
 		adopted: portion.NewSize(portion.LeastRows, adoptPage, o.ReadLimit),
 		marks:   portion.NewSize(portion.LeastRows, maxLookup, o.ReadLimit),
 	}
@@ -126,17 +129,6 @@ func (r *reader) next() *fetch {
 		return f
 	}
 	return nil
-}
-
-// failed counts a failed read. It reports whether to log it, and how many were not logged
-// before it.
-func (r *reader) failed(now time.Time) (others int, log bool) {
-	if now.Sub(r.logged) < readRetryPause {
-		r.suppressed++
-		return 0, false
-	}
-	others, r.logged, r.suppressed = r.suppressed, now, 0
-	return others, true
 }
 
 // fetch starts to read the payload of an assignment. The caller holds d.mu.
@@ -304,10 +296,13 @@ func (d *Dispatcher) sendFetched(ses *session, a Assignment) {
 // failFetch returns a task to its queue after a failed read, to wait there for a pause.
 // The caller holds d.mu.
 func (d *Dispatcher) failFetch(f *fetch, err error) {
-	now := d.now()
-	if others, log := d.reader.failed(now); log {
-		d.log.Error("the payload of a task can't be read; the task waits", "task_id", f.a.TaskID, "error", err, "for", readRetryPause, "others", others)
-	}
+	r := &d.reader
+	r.unlogged++
+	r.failureLog.Do(func() {
+		d.log.Error("the payload of a task can't be read; the task waits",
+			"task_id", f.a.TaskID, "error", err, "for", readRetryPause, "others", r.unlogged-1)
+		r.unlogged = 0
+	})
 	d.retryFetch(f, err, readRetryPause)
 }
 

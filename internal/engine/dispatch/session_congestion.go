@@ -33,10 +33,11 @@ func (w *congestionWatch) check(now time.Time, c *clock, sessions map[*session]s
 		waited := c.sinceStandstill(now, ses.longestUnsent())
 		longest = max(longest, waited)
 		ses.core.SetCongested(waited >= congestedAfter)
-		if waited >= congestedAfter && now.Sub(ses.slowLinkWarned) >= slowLinkWarningGap {
-			ses.slowLinkWarned = now
-			ses.d.log.Warn("worker receives its tasks slowly: it gets more only if no other is free", "worker_id", ses.workerID,
-				"waited", waited.Round(time.Millisecond), "do", "check its network, and whether its process is paused")
+		if waited >= congestedAfter {
+			ses.slowLinkLog.Do(func() {
+				ses.d.log.Warn("worker receives its tasks slowly: it gets more only if no other is free", "worker_id", ses.workerID,
+					"waited", waited.Round(time.Millisecond), "do", "check its network, and whether its process is paused")
+			})
 		}
 	}
 	w.nextCheck = now.Add(max(congestedAfter-longest, congestionCheckGap))

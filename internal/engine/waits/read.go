@@ -9,6 +9,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/time/rate"
+
 	"reparto/internal/core/task"
 	"reparto/internal/engine/problem"
 	"reparto/internal/engine/watch"
@@ -32,7 +34,7 @@ const (
 
 // Run reads notes and dependencies until ctx ends.
 func (t *Tracker) Run(ctx context.Context) {
-	r := reading{Tracker: t}
+	r := reading{Tracker: t, failureLog: rate.Sometimes{Interval: lonePause}}
 	timer := time.NewTimer(sharedPause)
 	defer timer.Stop()
 	for rested := time.Now(); ; {
@@ -80,7 +82,8 @@ type reading struct {
 	failed bool          // a read has failed since the last sweep began
 	again  []*waiter     // their notes could not be read
 	missed []*dependency // could not be read when they were due
-	logged time.Time
+
+	failureLog rate.Sometimes
 }
 
 // sweep repeats the reads that have failed, and reads the dependencies. Urgent reads go on
@@ -172,9 +175,11 @@ func inParts[T any](ctx context.Context, r *reading, items []T, read func(contex
 
 func (r *reading) fail(ctx context.Context, err error) {
 	r.problems.Set(problem.Dependencies, problem.Fact{Details: problem.Details("error", err)})
-	if r.failed = true; ctx.Err() == nil && time.Since(r.logged) >= lonePause {
-		r.logged = time.Now()
-		r.log.Warn("the dependencies of waiting tasks can't be read; the balancer tries again", "error", err)
+	r.failed = true
+	if ctx.Err() == nil {
+		r.failureLog.Do(func() {
+			r.log.Warn("the dependencies of waiting tasks can't be read; the balancer tries again", "error", err)
+		})
 	}
 }
 

@@ -22,6 +22,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"golang.org/x/time/rate"
 )
 
 // Options configures a Gate.
@@ -70,7 +72,7 @@ type Gate struct {
 	known   map[place]*message
 	waiting []*message // in order of arrival
 	coming  int        // memory that admitted messages will still take, in bytes
-	warned  time.Time
+	waitLog rate.Sometimes
 	lastLet time.Time // when a message was last admitted
 }
 
@@ -98,6 +100,7 @@ func Open(o Options) *Gate {
 		o.collect = runtime.GC
 	}
 	g := &Gate{o: o, wake: make(chan struct{}, 1), closing: make(chan struct{}), known: map[place]*message{}}
+	g.waitLog.Interval = warnEvery
 	g.running.Go(g.run)
 	return g
 }
@@ -263,10 +266,10 @@ func (g *Gate) letInWaiting() bool {
 	if len(g.waiting) == 0 {
 		return true
 	}
-	now := time.Now()
-	if g.o.Log != nil && now.Sub(g.waiting[0].since) >= warnEvery && now.Sub(g.warned) >= warnEvery {
-		g.warned = now
-		g.o.Log.Warn("large messages wait for memory", "waiting", len(g.waiting), "heap", g.o.heap(), "limit", g.o.Limit)
+	if g.o.Log != nil && time.Since(g.waiting[0].since) >= warnEvery {
+		g.waitLog.Do(func() {
+			g.o.Log.Warn("large messages wait for memory", "waiting", len(g.waiting), "heap", g.o.heap(), "limit", g.o.Limit)
+		})
 	}
 	return false
 }

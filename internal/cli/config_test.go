@@ -84,7 +84,7 @@ func TestConfig_File_SetsFlagsOfEachKind(t *testing.T) {
 	}
 	if o.address != "0.0.0.0:9090" || o.limit != 12 || o.wait != 90*time.Second || !o.quiet ||
 		strings.Join(o.execs, "|") != "a=b c|d=e" || strings.Join(o.names, "|") != "sum|echo" ||
-		len(o.labels) != 2 || o.labels["room"] != "gpu" || o.labels["rack"] != "7" || o.log.level.Level().String() != "WARN" {
+		len(o.labels) != 2 || o.labels["room"] != "gpu" || o.labels["rack"] != "7" || o.log.levelName.Value != "warn" {
 		t.Errorf("%+v", o)
 	}
 }

@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"fmt"
 	"io"
 	"log/slog"
 	"strings"
@@ -17,26 +16,27 @@ import (
 // called.
 type Log struct {
 	form      Choice
-	level     slog.LevelVar
-	perSecond int // lines with the same message; 0: no limit
+	levelName Choice
+	level     slog.LevelVar // of the running logger
+	perSecond int           // lines with the same message; 0: no limit
 }
 
 // AddLogFlags adds --log and --log-level, with level as its default. Use the Log only
 // after the flags are parsed.
 func AddLogFlags(flags *pflag.FlagSet, level slog.Level) *Log {
-	l := &Log{form: Choice{"text", []string{"text", "json", "classic"}}}
-	l.level.Set(level)
+	l := &Log{
+		form:      Choice{"text", []string{"text", "json", "classic"}},
+		levelName: Choice{strings.ToLower(level.String()), []string{"debug", "info", "warn", "error"}},
+	}
 	flags.Var(&l.form, "log", "format of the log: text or json on standard error, or classic: the lines of the old programs on standard output")
-	flags.Var((*logLevel)(&l.level), "log-level", "lowest level to log: debug (each task), info, warn or error; ignored with --log classic")
+	flags.Var(&l.levelName, "log-level", "lowest level to log: debug (each task), info, warn or error; ignored with --log classic")
 	return l
 }
 
 // logOf returns a Log with the format and the level of a command's flags; see AddLogFlags.
 func logOf(flags *pflag.FlagSet) *Log {
 	form, level := flags.Lookup("log"), flags.Lookup("log-level")
-	l := &Log{form: Choice{Value: form.Value.String()}}
-	_ = (*logLevel)(&l.level).Set(level.Value.String()) // the flag has accepted this text
-	return l
+	return &Log{form: Choice{Value: form.Value.String()}, levelName: Choice{Value: level.Value.String()}}
 }
 
 // AddRateFlag adds --log-rate, for a command with peers that can cause log lines.
@@ -51,6 +51,7 @@ func (l *Log) Classic() bool { return l.form.Value == "classic" }
 // classic goes to stdout as in the old programs; there, warnings and errors for which the
 // old programs had no line go to stderr as text. o configures the classic format.
 func (l *Log) Logger(stdout, stderr io.Writer, o classiclog.Options) *slog.Logger {
+	l.SetLevel(l)
 	options := &slog.HandlerOptions{Level: &l.level, ReplaceAttr: shortenValue}
 	var h slog.Handler
 	from := slog.LevelInfo
@@ -71,35 +72,6 @@ func (l *Log) Logger(stdout, stderr io.Writer, o classiclog.Options) *slog.Logge
 
 // SetLevel takes over the log level of another Log's flags. It may be called at any
 // time.
-func (l *Log) SetLevel(from *Log) { l.level.Set(from.level.Level()) }
-
-// logLevel makes a slog.LevelVar a flag, with level names in lower case.
-type logLevel slog.LevelVar
-
-func (l *logLevel) now() slog.Level { return (*slog.LevelVar)(l).Level() }
-
-var levels = []struct {
-	name  string
-	level slog.Level
-}{{"debug", slog.LevelDebug}, {"info", slog.LevelInfo}, {"warn", slog.LevelWarn}, {"error", slog.LevelError}}
-
-func (l *logLevel) String() string {
-	for _, known := range levels {
-		if known.level == l.now() {
-			return known.name
-		}
-	}
-	return l.now().String()
+func (l *Log) SetLevel(from *Log) {
+	_ = l.level.UnmarshalText([]byte(from.levelName.Value)) // slog knows each name that the flag accepts
 }
-
-func (l *logLevel) Set(s string) error {
-	for _, known := range levels {
-		if strings.EqualFold(known.name, strings.TrimSpace(s)) {
-			(*slog.LevelVar)(l).Set(known.level)
-			return nil
-		}
-	}
-	return fmt.Errorf("%q is not one of debug, info, warn, error", s)
-}
-
-func (*logLevel) Type() string { return "LEVEL" }

@@ -48,7 +48,7 @@ func TestBalancer_InATerminal_ShowsAddressesFirst(t *testing.T) {
 The console is at http://127.0.0.1:\d+/console/
 
 .*msg="balancer started" .*
-.*msg="limits derived from the memory" memory=1.5GiB source=flag .* max-resident=32MiB .*
+.*msg="limits derived from the memory" memory="1.5 GiB" source=flag .* max-resident="32 MiB" .*
 $`)
 	if !want.MatchString(shown) {
 		t.Errorf("the terminal shows:\n%s", shown)

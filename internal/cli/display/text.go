@@ -2,11 +2,12 @@
 package display
 
 import (
-	"fmt"
 	"strconv"
 	"strings"
 	"time"
 	"unicode/utf8"
+
+	"github.com/dustin/go-humanize"
 
 	"reparto/internal/text/shell"
 )
@@ -60,13 +61,5 @@ func Oldest(age time.Duration) string {
 
 func NameList(names []string) string { return Clean(strings.Join(names, ", ")) }
 
-// Size formats a number of bytes.
-func Size(n int64) string {
-	for _, unit := range []string{"B", "KiB", "MiB"} {
-		if n < 1024 {
-			return fmt.Sprint(n, " ", unit)
-		}
-		n /= 1024
-	}
-	return fmt.Sprint(n, " GiB")
-}
+// Size formats a number of bytes with two or three digits, as in "1.5 GiB".
+func Size(n int64) string { return humanize.IBytes(uint64(n)) }

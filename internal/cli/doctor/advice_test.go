@@ -231,7 +231,7 @@ func TestNginx_Defaults_AdvisesLimits(t *testing.T) {
 	short := []string{"grpc_read_timeout 1s;", "client_body_timeout 1s;"}
 	r := b.behind(t, "nginx", with(configOfNginx, short...)).examine(t, Options{Idle: idleFor})
 	r.want(t, "proxy", OK, "nginx/", "is in between")
-	r.want(t, "message", Fail, "1 MiB do not", "413 (Request Entity Too Large)")
+	r.want(t, "message", Fail, "1.000 MiB do not", "413 (Request Entity Too Large)")
 	r.cutAfterASecond(t, "idle-client")
 	r.cutAfterASecond(t, "idle-worker")
 	r.lines(t, nginx, "client_max_body_size 0;", "grpc_read_timeout 1h;", "grpc_send_timeout 1h;", "client_body_timeout 1h;")

@@ -220,14 +220,3 @@ func span(d time.Duration) string {
 	}
 	return text
 }
-
-// bytesOf formats a size in bytes, for people.
-func bytesOf(n int) string {
-	switch {
-	case n >= 1<<20:
-		return fmt.Sprintf("%.4g MiB", float64(n)/(1<<20))
-	case n >= 1<<10:
-		return fmt.Sprintf("%.4g KiB", float64(n)/(1<<10))
-	}
-	return fmt.Sprintf("%d bytes", n)
-}

@@ -76,7 +76,7 @@ func TestDoctor_PartsTurnedOff_SendsNothingForThem(t *testing.T) {
 	r.want(t, "message", Skip, "not asked for")
 	r.want(t, "volume", Skip, "not asked for")
 	r = b.examine(t, Options{Largest: 10000})
-	r.want(t, "message", OK, "9.766 KiB pass")
+	r.want(t, "message", OK, "9.8 KiB pass")
 }
 
 func TestDoctor_ContextEnds_Returns(t *testing.T) {

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/dustin/go-humanize"
 	"google.golang.org/genproto/googleapis/rpc/errdetails"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -87,7 +88,8 @@ func (e *examination) checkBalancer(ctx context.Context) bool {
 		e.found(Finding{
 			Check: "balancer", Status: OK,
 			Said: fmt.Sprintf("Reparto %s, up for %s; messages up to %s, payloads up to %s, tasks up to %s long, a heartbeat every %s",
-				resp.GetVersion(), span(resp.GetUptime().AsDuration()), bytesOf(int(l.GetMaxMessageBytes())), bytesOf(int(l.GetMaxPayloadBytes())),
+				resp.GetVersion(), span(resp.GetUptime().AsDuration()),
+				humanize.IBytes(uint64(l.GetMaxMessageBytes())), humanize.IBytes(uint64(l.GetMaxPayloadBytes())),
 				span(l.GetMaxTimeout().AsDuration()), span(l.GetHeartbeatInterval().AsDuration())),
 			Values: map[string]any{
 				"version": resp.GetVersion(), "server_id": resp.GetServerId(), "max_message_bytes": l.GetMaxMessageBytes(),

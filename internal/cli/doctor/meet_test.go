@@ -63,7 +63,7 @@ func TestRights_EachPrincipal_AreListed(t *testing.T) {
 		r := b.examine(t, withToken(b, token, Options{Largest: 100000}))
 		r.want(t, "rights", OK, said)
 		r.want(t, "balancer", OK, "messages up to 16 MiB")
-		r.want(t, "message", OK, "97.66 KiB pass") // also for a caller that may not submit
+		r.want(t, "message", OK, "98 KiB pass") // also for a caller that may not submit
 		if r.Failed() {
 			t.Errorf("%s: something failed: %+v", rights, r.Findings)
 		}

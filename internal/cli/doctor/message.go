@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/dustin/go-humanize"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -39,7 +40,8 @@ func (e *examination) messages(ctx context.Context) {
 	failure := e.send(ctx, most)
 	if failure == nil {
 		e.found(Finding{
-			Check: "message", Status: OK, Said: bytesOf(most) + " pass, the largest that was tried", Values: map[string]any{"passes_bytes": most},
+			Check: "message", Status: OK, Said: humanize.IBytes(uint64(most)) + " pass, the largest that was tried",
+			Values: map[string]any{"passes_bytes": most},
 		})
 		return
 	}
@@ -56,9 +58,11 @@ func (e *examination) messages(ctx context.Context) {
 		return
 	}
 	e.addFault(fault{kind: tooLarge})
+	const digits = 4 // with fewer, the two sizes could look the same
 	f := Finding{
 		Check: "message", Status: Fail,
-		Said:   fmt.Sprintf("%s pass and %s do not (%s), while the balancer takes %s", bytesOf(passes), bytesOf(fails), errorText(failure), bytesOf(most)),
+		Said: fmt.Sprintf("%s pass and %s do not (%s), while the balancer takes %s",
+			humanize.IBytesN(uint64(passes), digits), humanize.IBytesN(uint64(fails), digits), errorText(failure), humanize.IBytes(uint64(most))),
 		Do:     "lift the limit on the size of requests in the proxies in between; until then, submit smaller payloads",
 		Values: map[string]any{"passes_bytes": passes, "fails_bytes": fails, "tried_bytes": most},
 	}
@@ -121,11 +125,15 @@ func (e *examination) volume(ctx context.Context) {
 		return
 	}
 	if err == nil {
-		e.found(Finding{Check: "volume", Status: OK, Said: fmt.Sprintf("%s pass on one stream", bytesOf(passed)), Values: map[string]any{"passed_bytes": passed}})
+		e.found(Finding{
+			Check: "volume", Status: OK, Said: humanize.IBytes(uint64(passed)) + " pass on one stream",
+			Values: map[string]any{"passed_bytes": passed},
+		})
 		return
 	}
 	f := Finding{
-		Check: "volume", Status: Fail, Said: fmt.Sprintf("a stream was cut after %s of %s: %s", bytesOf(passed), bytesOf(total), errorText(err)),
+		Check: "volume", Status: Fail,
+		Said:   fmt.Sprintf("a stream was cut after %s of %s: %s", humanize.IBytes(uint64(passed)), humanize.IBytes(uint64(total)), errorText(err)),
 		Do:     "a client's stream has no end: lift the limit on what one request may carry in all",
 		Values: map[string]any{"passed_bytes": passed, "tried_bytes": total},
 	}

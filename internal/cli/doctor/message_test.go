@@ -12,7 +12,7 @@ func TestSize_ProxyLimitsMessages_IsReported(t *testing.T) {
 	before := b.holds(t)
 	b.relay(t, listenTCP(t), mostBytes(1<<20))
 	r := b.examine(t, Options{})
-	f := r.want(t, "message", Fail, "1 MiB do not", "while the balancer takes 16 MiB", "submit smaller payloads")
+	f := r.want(t, "message", Fail, "1.000 MiB do not", "while the balancer takes 16 MiB", "submit smaller payloads")
 	passes, fails := f.Values["passes_bytes"].(int), f.Values["fails_bytes"].(int)
 	if passes > 1<<20 || passes < 1<<20-32<<10 || fails < 1<<20-8 || fails > 1<<20+32<<10 {
 		t.Errorf("%d bytes pass and %d do not", passes, fails)
@@ -40,8 +40,8 @@ func TestSize_ProxyLimitsStream_IsReported(t *testing.T) {
 func TestSize_BalancersOwnLimit_IsFine(t *testing.T) {
 	b := serve(t, listenTCP(t), api.Options{MaxMessage: 100000}, dispatch.Options{MaxPayload: 50000})
 	r := b.examine(t, Options{Largest: 1 << 20})
-	r.want(t, "message", OK, "97.66 KiB pass")
-	r.want(t, "volume", OK, "195.3 KiB pass")
+	r.want(t, "message", OK, "98 KiB pass")
+	r.want(t, "volume", OK, "195 KiB pass")
 	if r.Failed() {
 		t.Errorf("something failed: %+v", r.Findings)
 	}

@@ -12,9 +12,9 @@ import (
 	"google.golang.org/protobuf/protoadapt"
 
 	"reparto/gen/reason"
+	"reparto/internal/text/clip"
 	"reparto/internal/wire/method"
 	"reparto/worker/internal/failure"
-	"reparto/worker/internal/names"
 )
 
 // maxResultMetadata is the contract's limit in bytes, also for a status.
@@ -82,7 +82,7 @@ func failWithStatus(err error) error {
 		st = status.FromContextError(err)
 	}
 	p := st.Proto()
-	p.Message = names.Text(p.Message, failure.MaxMessageLen)
+	p.Message = clip.Valid(p.Message, failure.MaxMessageLen)
 	encoded, invalid := proto.Marshal(p)
 	if invalid != nil {
 		return fmt.Errorf("the status can't be encoded: %w", invalid)

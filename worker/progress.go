@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	pb "reparto/gen/reparto/v1"
-	"reparto/worker/internal/names"
+	"reparto/internal/text/clip"
 	"reparto/worker/internal/output"
 	"reparto/worker/internal/steps"
 )
@@ -26,7 +26,7 @@ func ReportProgress(ctx context.Context, percent float64, message string) {
 	if math.IsNaN(percent) {
 		percent = 0
 	}
-	percent, message = min(max(percent, 0), 100), names.Text(message, maxProgressLen)
+	percent, message = min(max(percent, 0), 100), clip.Valid(message, maxProgressLen)
 	steps.RunIn(ctx).Progress(func() {
 		if j, ok := ctx.Value(jobKey{}).(*job); ok {
 			j.pool.setProgress(j, &pb.Progress{Token: j.answer.Token, Percent: percent, Message: message})

@@ -5,12 +5,12 @@ import (
 	"fmt"
 	"math"
 	"time"
-	"unicode/utf8"
 
 	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/core/task"
 	"reparto/internal/engine/dispatch"
+	"reparto/internal/text/clip"
 	"reparto/internal/wire/remedy"
 )
 
@@ -148,8 +148,8 @@ func failureToWire(f *task.Failure) *pb.Failure {
 		message = remedy.Fit(message)
 	}
 	return &pb.Failure{
-		Reason:       Cut(f.Reason, task.MaxFailureReason),
-		Message:      Cut(message, task.MaxFailureMessage),
+		Reason:       clip.Head(f.Reason, task.MaxFailureReason),
+		Message:      clip.Head(message, task.MaxFailureMessage),
 		Retry:        f.Retry,
 		RetryAfterMs: f.RetryAfter.Milliseconds(),
 		ErrorType:    f.ErrorType,
@@ -165,17 +165,6 @@ func KnownID(id string) string {
 	return id
 }
 
-// Cut returns at most limit bytes of s and does not split a character.
-func Cut(s string, limit int) string {
-	if len(s) <= limit {
-		return s
-	}
-	for limit > 0 && !utf8.RuneStart(s[limit]) {
-		limit--
-	}
-	return s[:limit]
-}
-
 // FailureFromWire converts a worker's failure. It supplies a missing reason, shortens
 // long texts, and limits the retry delay to a valid duration.
 func FailureFromWire(f *pb.Failure) *task.Failure {
@@ -187,7 +176,7 @@ func FailureFromWire(f *pb.Failure) *task.Failure {
 		why = string(reason.HandlerError)
 	}
 	return &task.Failure{
-		Reason: Cut(why, task.MaxFailureReason), Message: Cut(f.GetMessage(), task.MaxFailureMessage), Retry: f.GetRetry(),
+		Reason: clip.Head(why, task.MaxFailureReason), Message: clip.Head(f.GetMessage(), task.MaxFailureMessage), Retry: f.GetRetry(),
 		RetryAfter: Millis(max(f.GetRetryAfterMs(), 0)), Status: string(f.GetStatus()), Stack: f.GetStack(), ErrorType: f.GetErrorType(),
 		Step: f.GetStep(),
 	}

@@ -3,7 +3,8 @@ package cli
 import (
 	"fmt"
 	"log/slog"
-	"strings"
+
+	"reparto/internal/text/clip"
 )
 
 // maxText is the length above which a logged value or a command's error is shortened, in bytes.
@@ -11,13 +12,7 @@ import (
 const maxText = 16 << 10
 
 // shorten removes the middle of a long text, which then quotes a large input.
-func shorten(text string) string {
-	if len(text) <= maxText {
-		return text
-	}
-	const kept = 1 << 10
-	return strings.ToValidUTF8(fmt.Sprintf("%s…(%d bytes)…%s", text[:kept], len(text)-2*kept, text[len(text)-kept:]), "")
-}
+func shorten(text string) string { return clip.Ends(text, maxText, 1<<10) }
 
 // shortenValue is a ReplaceAttr function that shortens texts and errors.
 func shortenValue(_ []string, a slog.Attr) slog.Attr {

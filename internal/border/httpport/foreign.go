@@ -9,7 +9,7 @@ import (
 	"strings"
 	"sync"
 
-	"reparto/internal/api"
+	"reparto/internal/text/clip"
 	"reparto/internal/text/parse"
 )
 
@@ -26,7 +26,7 @@ func warnOnce(log *slog.Logger, route string) func(name string) {
 			return
 		}
 		once.Do(func() {
-			log.Warn("a request has a query parameter without effect; further ones of this route are not logged", "route", route, "parameter", api.Cut(name, 100))
+			log.Warn("a request has a query parameter without effect; further ones of this route are not logged", "route", route, "parameter", clip.Head(name, 100))
 		})
 	}
 }

@@ -13,6 +13,7 @@ import (
 
 	"reparto/gen/reason"
 	"reparto/internal/api"
+	"reparto/internal/text/clip"
 	"reparto/internal/text/parse"
 )
 
@@ -41,7 +42,7 @@ type names struct {
 func (n names) check(r *http.Request) error {
 	for name := range r.Header {
 		if (strings.HasPrefix(name, headerPrefix) || strings.HasPrefix(name, "Reparto_")) && !n.hasHeader(name) {
-			return badHeader(api.Cut(name, 100), "this request has no such header"+n.headerAdvice(name[len(headerPrefix):]))
+			return badHeader(clip.Head(name, 100), "this request has no such header"+n.headerAdvice(name[len(headerPrefix):]))
 		}
 	}
 	return n.checkQuery(r)

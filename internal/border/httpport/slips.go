@@ -12,6 +12,7 @@ import (
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/api"
 	"reparto/internal/api/dryrun"
+	"reparto/internal/text/clip"
 )
 
 const noDryRun = "asks for a dry run, and would be ignored; " +
@@ -28,7 +29,7 @@ func refusingDryRun(check func(*http.Request) error) func(*http.Request) error {
 		case name == "":
 			return nil
 		case r.Header[name] != nil:
-			return badHeader(api.Cut(name, 100), noDryRun)
+			return badHeader(clip.Head(name, 100), noDryRun)
 		default:
 			return badParameter(fmt.Sprintf("%.100q", name), noDryRun)
 		}

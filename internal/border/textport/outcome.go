@@ -8,6 +8,7 @@ import (
 
 	"reparto/client"
 	"reparto/gen/reason"
+	"reparto/internal/text/clip"
 )
 
 // errorPrefix begins the data of a failed task. It is the protocol's only mark of a
@@ -54,7 +55,7 @@ func resultLen(id string) int { return len(verbResult) + len(id) + len("||\n") }
 func appendError(b []byte, id, message string, limit int) []byte {
 	data := errorPrefix + message
 	if most := max(limit-resultLen(id), len(errorPrefix)+len(ReasonTooLarge)); limit > 0 && len(data) > most {
-		data = strings.ToValidUTF8(data[:most], "")
+		data = clip.Valid(data, most)
 	}
 	return appendMessage(b, verbResult, id, data)
 }

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync"
 
+	"reparto/internal/text/clip"
 	"reparto/worker"
 )
 
@@ -80,11 +81,11 @@ func (l *lineLogger) end() string {
 	if len(text) <= maxTail {
 		return text
 	}
-	text = text[len(text)-maxTail:]
+	text = clip.Tail(text, maxTail)
 	if _, lines, ok := strings.Cut(text, "\n"); ok {
 		return lines
 	}
-	return strings.ToValidUTF8(text, "")
+	return text
 }
 
 func (l *lineLogger) Write(p []byte) (int, error) {

@@ -3,6 +3,8 @@ package task
 import (
 	"slices"
 	"strings"
+
+	"reparto/internal/text/clip"
 )
 
 // abridgedMessage is how many bytes of a message AbridgeAttempts leaves.
@@ -19,7 +21,7 @@ func AbridgeAttempts(attempts []Attempt, cut bool) []Attempt {
 		}
 		f := *a.Failure
 		if cut {
-			f.Message = strings.ToValidUTF8(f.Message[:min(len(f.Message), abridgedMessage)], "")
+			f.Message = clip.Valid(f.Message, abridgedMessage)
 		}
 		f.Message, f.Stack, f.Status = strings.Clone(f.Message), "", ""
 		a.Failure = &f

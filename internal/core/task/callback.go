@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"reparto/gen/reason"
+	"reparto/internal/text/clip"
 )
 
 // Callback describes the task that is stored together with each outcome of a durable task. Like
@@ -100,7 +101,7 @@ func (r *Record) CallbackTask() *Record {
 	maps.Copy(metadata, c.Metadata)
 	switch f := o.Failure; {
 	case f != nil:
-		metadata[FinishedReason], metadata[FinishedMessage] = cutText(f.Reason, MaxFailureReason), cutText(f.Message, MaxFailureMessage)
+		metadata[FinishedReason], metadata[FinishedMessage] = clip.Valid(f.Reason, MaxFailureReason), clip.Valid(f.Message, MaxFailureMessage)
 	case r.State == Cancelled:
 		metadata[FinishedReason], metadata[FinishedMessage] = string(reason.TaskCancelled), "the task was cancelled"
 	case r.State == Expired:
@@ -108,7 +109,7 @@ func (r *Record) CallbackTask() *Record {
 	}
 	if cause := r.Cause(); cause != nil {
 		metadata[FinishedCauseTaskID], metadata[FinishedCauseState] = cause.TaskID, cause.State.String()
-		metadata[FinishedCauseReason] = cutText(cause.Reason, MaxFailureReason)
+		metadata[FinishedCauseReason] = clip.Valid(cause.Reason, MaxFailureReason)
 	}
 	size := len(o.Result)
 	if o.Blob != nil {
@@ -127,9 +128,6 @@ func (r *Record) CallbackTask() *Record {
 		PayloadBytes: size, State: Queued, Enqueued: r.Finished, Due: r.Finished,
 	}
 }
-
-// cutText returns valid UTF-8 of at most limit bytes.
-func cutText(s string, limit int) string { return strings.ToValidUTF8(s[:min(len(s), limit)], "") }
 
 // checkCallback returns an error unless the change may have its Callback.
 func (c *Change) checkCallback() error {

@@ -1,6 +1,10 @@
 package task
 
-import "strings"
+import (
+	"strings"
+
+	"reparto/internal/text/clip"
+)
 
 const (
 	// MaxErrorType limits Failure.ErrorType, in bytes.
@@ -12,7 +16,7 @@ const (
 // CleanErrorType returns a worker's type of error in a form that a filter can name: on one line,
 // without spaces around it, and of at most MaxErrorType bytes. The result does not keep s in memory.
 func CleanErrorType(s string) string {
-	s = strings.Join(strings.Fields(strings.ToValidUTF8(s[:min(len(s), MaxErrorType)], "")), " ")
+	s = strings.Join(strings.Fields(clip.Valid(s, MaxErrorType)), " ")
 	if s == NoErrorType {
 		return ""
 	}

@@ -3,10 +3,10 @@ package task
 import (
 	"encoding/binary"
 	"fmt"
-	"strings"
 	"time"
 
 	"reparto/gen/reason"
+	"reparto/internal/text/clip"
 )
 
 // Input is the content of a dependency's note: its ID, and later its outcome.
@@ -80,7 +80,7 @@ func FitMessages(inputs []Input, room int) {
 	}
 	for i := range inputs {
 		if f := inputs[i].Failure; f != nil {
-			f.Message = strings.ToValidUTF8(f.Message[:min(len(f.Message), max(room-whole+messages, 0)/failures)], "")
+			f.Message = clip.Valid(f.Message, max(room-whole+messages, 0)/failures)
 		}
 	}
 }
@@ -125,7 +125,7 @@ func (r *Record) input(omitResult bool) *Input {
 	if r.State != Succeeded {
 		in.Failure = &Failure{Reason: r.Reason()}
 		if f := r.Outcome.Failure; f != nil {
-			in.Failure.Message = cutText(f.Message, maxCopiedMessage)
+			in.Failure.Message = clip.Valid(f.Message, maxCopiedMessage)
 		}
 	} else if !omitResult {
 		in.Result, in.Blob = r.Outcome.Result, r.Outcome.Blob

@@ -2,7 +2,8 @@ package task
 
 import (
 	"strings"
-	"unicode/utf8"
+
+	"reparto/internal/text/clip"
 )
 
 // Limits of stacks, in bytes. With MaxStackBytes, a task with the largest result and the longest
@@ -24,14 +25,7 @@ func BoundStack(s string) string {
 		return s
 	}
 	const half = (MaxFailureStack - len(stackGap)) / 2
-	head, tail := half, len(s)-half
-	for !utf8.RuneStart(s[head]) {
-		head--
-	}
-	for !utf8.RuneStart(s[tail]) {
-		tail++
-	}
-	return s[:head] + stackGap + s[tail:]
+	return clip.Head(s, half) + stackGap + clip.Tail(s, half)
 }
 
 // Stack returns the stack of a failed attempt; empty if it has none.

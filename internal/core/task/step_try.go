@@ -1,6 +1,10 @@
 package task
 
-import "strings"
+import (
+	"strings"
+
+	"reparto/internal/text/clip"
+)
 
 // MaxStepError limits StepTry.LastError, in bytes.
 const MaxStepError = 1024
@@ -31,5 +35,5 @@ func (t StepTry) Bytes() int { return len(t.Name) + len(t.LastError) }
 func CleanStepName(name string) string { return cleanPrefix(name, MaxStepName) }
 
 func cleanPrefix(s string, limit int) string {
-	return strings.Clone(strings.ToValidUTF8(s[:min(len(s), limit)], ""))
+	return strings.Clone(clip.Valid(s, limit))
 }

@@ -7,6 +7,7 @@ import (
 	"text/template"
 	"time"
 
+	"reparto/internal/text/clip"
 	"reparto/internal/wire/remedy"
 )
 
@@ -58,7 +59,7 @@ func (f Fact) bounded() (_ Fact, bytes int) {
 	const factBytes, detailBytes, errorBytes = 256, 48, 160
 	bytes = factBytes + len(f.Details)*detailBytes + len(f.Errors)*errorBytes
 	cut := func(text string) string {
-		text = strings.Clone(strings.ToValidUTF8(text[:min(len(text), maxText)], "\uFFFD"))
+		text = strings.Clone(clip.Valid(text, maxText))
 		bytes += len(text)
 		return text
 	}

@@ -61,10 +61,13 @@ var restrictions = []restriction{
 		why:   "gRPC and the public contract stop at the api",
 	},
 	{
-		in:       []string{"client/...", "worker/..."},
-		never:    []string{"./...", "go.opentelemetry.io/otel/sdk/..."},
-		although: []string{"./gen/...", "./internal/wire/...", "./internal/blob", "./internal/blob/transfer", "./client/...", "./worker/..."},
-		why:      "programs outside import the SDKs, and must not link the balancer or a driver",
+		in:    []string{"client/...", "worker/..."},
+		never: []string{"./...", "go.opentelemetry.io/otel/sdk/..."},
+		although: []string{
+			"./gen/...", "./internal/text/clip", "./internal/wire/...", "./internal/blob", "./internal/blob/transfer",
+			"./client/...", "./worker/...",
+		},
+		why: "programs outside import the SDKs, and must not link the balancer or a driver",
 	},
 	{
 		in: []string{"..."}, exceptIn: []string{"internal/test/...", "internal/bench/...", "cmd/demo"},

@@ -16,6 +16,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	pb "reparto/gen/reparto/v1"
+	"reparto/internal/text/clip"
 )
 
 // Run is a task with all that are connected to it.
@@ -146,7 +147,7 @@ func brief(f *pb.Failure) *pb.Failure {
 	}
 	message := f.GetMessage()
 	if len(message) > maxMessage {
-		message = strings.ToValidUTF8(message[:maxMessage], "") + "…"
+		message = clip.Head(message, maxMessage) + "…"
 	}
 	return &pb.Failure{Reason: f.GetReason(), ErrorType: f.GetErrorType(), Step: f.GetStep(), Message: message}
 }

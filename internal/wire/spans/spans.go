@@ -5,12 +5,13 @@ package spans
 import (
 	"context"
 	"maps"
-	"strings"
 
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/codes"
 	"go.opentelemetry.io/otel/propagation"
 	"go.opentelemetry.io/otel/trace"
+
+	"reparto/internal/text/clip"
 )
 
 // The balancer's limits for metadata, and the keys of a W3C context.
@@ -87,5 +88,5 @@ const maxText = 1024
 // Text cuts s and makes it valid UTF-8: one invalid string would make the whole export
 // fail.
 func Text(s string) string {
-	return strings.ToValidUTF8(s[:min(len(s), maxText)], "\uFFFD")
+	return clip.Valid(s, maxText)
 }

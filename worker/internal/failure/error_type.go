@@ -4,7 +4,7 @@ import (
 	"errors"
 	"fmt"
 
-	"reparto/worker/internal/names"
+	"reparto/internal/text/clip"
 )
 
 const maxTypeLen = 128
@@ -30,7 +30,7 @@ func TypeOf(err error) string {
 			}
 			err = joined.Unwrap()[0]
 		default:
-			return names.Text(name, maxTypeLen)
+			return clip.Valid(name, maxTypeLen)
 		}
 	}
 	return ""
@@ -41,7 +41,7 @@ func TypeOf(err error) string {
 func (e *Error) errorType() string {
 	switch {
 	case e.Type != nil:
-		return names.Text(*e.Type, maxTypeLen)
+		return clip.Valid(*e.Type, maxTypeLen)
 	case e.Status != nil:
 		return ""
 	}

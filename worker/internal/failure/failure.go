@@ -9,7 +9,7 @@ import (
 
 	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
-	"reparto/worker/internal/names"
+	"reparto/internal/text/clip"
 )
 
 // Longer texts of a failure are cut.
@@ -160,6 +160,6 @@ func (e *Error) Trace() string {
 // New makes the texts valid UTF-8: an invalid string would make the whole frame impossible to
 // encode.
 func New(why, message string) *pb.Failure {
-	why = names.Cut(strings.ToValidUTF8(why, "?"), MaxReasonLen)
-	return &pb.Failure{Reason: cmp.Or(why, string(reason.HandlerError)), Message: names.Text(message, MaxMessageLen)}
+	why = clip.Head(strings.ToValidUTF8(why, "?"), MaxReasonLen)
+	return &pb.Failure{Reason: cmp.Or(why, string(reason.HandlerError)), Message: clip.Valid(message, MaxMessageLen)}
 }

@@ -5,9 +5,8 @@ import (
 	"reflect"
 	"runtime"
 	"strings"
-	"unicode/utf8"
 
-	"reparto/worker/internal/names"
+	"reparto/internal/text/clip"
 )
 
 const (
@@ -44,7 +43,7 @@ func (t *trace) describe(err error) string {
 // where it happened.
 func PanicStack(message string, value any, callers []uintptr) string {
 	var t trace
-	t.WriteString(names.Text(message, maxCauseLen) + "\n")
+	t.WriteString(clip.Valid(message, maxCauseLen) + "\n")
 	if err, ok := value.(error); ok {
 		if _, byRuntime := err.(runtime.Error); !byRuntime { //nolint:errorlint // the message has all of this very value
 			t.addError(err, "", "caused by ")
@@ -96,7 +95,7 @@ func (t *trace) addLine(err error, indent, label string) {
 		fmt.Fprintf(t, "%s%s%T\n", indent, label, err)
 		return
 	}
-	text := strings.ReplaceAll(names.Text(fmt.Sprintf("%+v", err), maxCauseLen), "\n", "\n    "+indent)
+	text := strings.ReplaceAll(clip.Valid(fmt.Sprintf("%+v", err), maxCauseLen), "\n", "\n    "+indent)
 	fmt.Fprintf(t, "%s%s%T: %s\n", indent, label, err, text)
 }
 
@@ -121,9 +120,5 @@ func bounded(stack string) string {
 		return stack
 	}
 	half := (maxStackLen - len(gap)) / 2
-	end := len(stack) - half
-	for !utf8.RuneStart(stack[end]) {
-		end++
-	}
-	return names.Cut(stack, half) + gap + stack[end:]
+	return clip.Head(stack, half) + gap + clip.Tail(stack, half)
 }

@@ -8,6 +8,8 @@ import (
 	"os"
 	"strings"
 	"unicode/utf8"
+
+	"reparto/internal/text/clip"
 )
 
 // The contract's rules for names.
@@ -25,7 +27,7 @@ const (
 // Check returns an error unless s has 1 to MaxLen letters, digits and specials.
 func Check(what, s, specials string) error {
 	if s == "" || len(s) > MaxLen {
-		return fmt.Errorf("%s %q has %d characters: give 1 to %d", what, Cut(s, MaxLen), len(s), MaxLen)
+		return fmt.Errorf("%s %q has %d characters: give 1 to %d", what, clip.Head(s, MaxLen), len(s), MaxLen)
 	}
 	if i := strings.IndexFunc(s, func(c rune) bool { return !nameRune(c, specials) }); i >= 0 {
 		c, _ := utf8.DecodeRuneInString(s[i:])
@@ -84,19 +86,5 @@ func idFor(host string) string {
 	}
 	var random [4]byte
 	rand.Read(random[:]) // never fails
-	return Cut(host, MaxLen-9) + "-" + hex.EncodeToString(random[:])
+	return clip.Head(host, MaxLen-9) + "-" + hex.EncodeToString(random[:])
 }
-
-// Cut returns at most the first n bytes of s, without splitting a character.
-func Cut(s string, n int) string {
-	if len(s) <= n {
-		return s
-	}
-	for n > 0 && !utf8.RuneStart(s[n]) {
-		n--
-	}
-	return s[:n]
-}
-
-// Text returns at most the first n bytes of s, as valid UTF-8.
-func Text(s string, n int) string { return Cut(strings.ToValidUTF8(s, "\uFFFD"), n) }

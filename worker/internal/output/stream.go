@@ -11,7 +11,7 @@ import (
 	"time"
 
 	pb "reparto/gen/reparto/v1"
-	"reparto/worker/internal/names"
+	"reparto/internal/text/clip"
 )
 
 const (
@@ -99,7 +99,7 @@ func (s *Stream) Log(text string) {
 		return
 	}
 	for line := range strings.SplitSeq(strings.TrimSuffix(text, "\n"), "\n") {
-		s.addOrDrop(logItem(names.Text(strings.TrimSuffix(line, "\r"), MaxItem)))
+		s.addOrDrop(logItem(clip.Valid(strings.TrimSuffix(line, "\r"), MaxItem)))
 	}
 }
 

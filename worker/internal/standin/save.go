@@ -21,8 +21,8 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
+	"reparto/internal/text/clip"
 	"reparto/worker/internal/failure"
-	"reparto/worker/internal/names"
 )
 
 // A saved error is cut to these sizes.
@@ -96,7 +96,7 @@ func Text(err error) (text string) {
 	return err.Error()
 }
 
-func cutText(err error) string { return names.Text(Text(err), maxTextLen) }
+func cutText(err error) string { return clip.Valid(Text(err), maxTextLen) }
 
 // describe returns the tree of err, with at most so many nodes.
 func describe(err error, left *int) *node {
@@ -154,7 +154,7 @@ func describeOne(err error) (n *node) {
 
 func encodeStatus(s *status.Status) []byte {
 	message := s.Proto()
-	message.Message = names.Text(message.GetMessage(), maxTextLen)
+	message.Message = clip.Valid(message.GetMessage(), maxTextLen)
 	if proto.Size(message) > maxTextLen+maxFieldsLen {
 		message.Details = nil
 	}

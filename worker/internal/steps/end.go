@@ -8,7 +8,7 @@ import (
 	"time"
 
 	pb "reparto/gen/reparto/v1"
-	"reparto/worker/internal/names"
+	"reparto/internal/text/clip"
 )
 
 // Ending is how a pass ends. Waits, Again and Err override the handler's result; at most one of them is set.
@@ -60,7 +60,7 @@ func (r *Run) End(exit Exit) Ending {
 		}
 	}
 	if err := cmp.Or(end.Err, exit.Err); err != nil && !end.GivesBack() {
-		end.Step = names.Text(r.culprit(err), maxNameLen)
+		end.Step = clip.Valid(r.culprit(err), maxNameLen)
 	}
 	return end
 }

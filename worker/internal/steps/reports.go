@@ -4,8 +4,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	pb "reparto/gen/reparto/v1"
+	"reparto/internal/text/clip"
 	"reparto/worker/internal/failure"
-	"reparto/worker/internal/names"
 	"reparto/worker/internal/standin"
 )
 
@@ -30,7 +30,7 @@ func (r *Run) takeFailed() (taken []*pb.StepFailure) {
 		r.reports.failed = r.reports.failed[1:]
 		if r.recorded(f) {
 			report := &pb.StepFailure{
-				Name: f.name, ErrorType: failure.TypeOf(f.err), Message: names.Text(standin.Text(f.err), maxReportLen),
+				Name: f.name, ErrorType: failure.TypeOf(f.err), Message: clip.Valid(standin.Text(f.err), maxReportLen),
 				Tries: int32(f.call.repeats + 1),
 			}
 			taken = append(taken, report)

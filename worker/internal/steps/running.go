@@ -6,7 +6,7 @@ import (
 	"time"
 
 	pb "reparto/gen/reparto/v1"
-	"reparto/worker/internal/names"
+	"reparto/internal/text/clip"
 	"reparto/worker/internal/output"
 )
 
@@ -69,7 +69,7 @@ func (r *Run) reportRunning() {
 	report := &pb.RunningStep{}
 	if slow != nil {
 		report.Name, report.TryNumber = slow.name, int32(slow.try.number)
-		report.LastError = names.Text(slow.try.lastError, maxLastErrorLen)
+		report.LastError = clip.Valid(slow.try.lastError, maxLastErrorLen)
 	}
 	r.host.Running(report)
 }

@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"reparto/gen/reason"
+	"reparto/internal/text/clip"
 	"reparto/worker/internal/failure"
 	"reparto/worker/internal/journal"
-	"reparto/worker/internal/names"
 	"reparto/worker/internal/standin"
 )
 
@@ -146,7 +146,7 @@ func (r *Run) sleepAfter(ctx context.Context, step string, t *try, failed error)
 	c := newCall(ctx, sleep, pauseName(step, t.next.Sleep))
 	c.first = t.call.whole()
 	wait := sleepFor(c.name, t.next.Pause)
-	wait.ErrorType, wait.ErrorMessage = failure.TypeOf(failed), names.Text(standin.Text(failed), maxReportLen)
+	wait.ErrorType, wait.ErrorMessage = failure.TypeOf(failed), clip.Valid(standin.Text(failed), maxReportLen)
 	return r.sleep(ctx, c, wait)
 }
 

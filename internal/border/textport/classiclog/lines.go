@@ -7,6 +7,8 @@ import (
 	"strings"
 	"unicode"
 	"unicode/utf8"
+
+	"reparto/internal/text/clip"
 )
 
 // render returns the lines for an event, which may be none, and whether this role knows
@@ -210,7 +212,7 @@ func start(s string) string {
 	if len(s) <= maxLine {
 		return s
 	}
-	return strings.ToValidUTF8(s[:maxLine], "") + "…"
+	return clip.Valid(s, maxLine) + "…"
 }
 
 func (e event) task() string {

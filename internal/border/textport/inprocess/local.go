@@ -5,7 +5,6 @@ package inprocess
 import (
 	"context"
 	"errors"
-	"strings"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -17,6 +16,7 @@ import (
 	"reparto/internal/border/textport"
 	"reparto/internal/core/task"
 	"reparto/internal/engine/dispatch"
+	"reparto/internal/text/clip"
 	"reparto/internal/wire/convert"
 	"reparto/worker"
 )
@@ -80,9 +80,5 @@ const maxMessage = 8 << 10
 
 // failure converts a text worker's error.
 func failure(a *textport.Answer) *task.Failure {
-	message := strings.ToValidUTF8(a.Err.Error(), "\uFFFD")
-	if len(message) > maxMessage {
-		message = strings.ToValidUTF8(message[:maxMessage], "")
-	}
-	return &task.Failure{Reason: a.Reason, Message: message}
+	return &task.Failure{Reason: a.Reason, Message: clip.Valid(a.Err.Error(), maxMessage)}
 }

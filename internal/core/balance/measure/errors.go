@@ -6,7 +6,8 @@ import (
 	"slices"
 	"strings"
 	"time"
-	"unicode/utf8"
+
+	"reparto/internal/text/clip"
 )
 
 const (
@@ -76,7 +77,9 @@ func (t *Errors) Bytes() int { return t.bytes }
 
 // Add counts an error. It copies the texts that it keeps, so these may be parts of a large message.
 func (t *Errors) Add(now time.Time, of Subject, e Error) {
-	e.Reason, e.Type, e.Message = cut(e.Reason), cut(e.Type), cut(e.Message)
+	e.Reason = clip.Head(e.Reason, maxErrorText)
+	e.Type = clip.Head(e.Type, maxErrorText)
+	e.Message = clip.Head(e.Message, maxErrorText)
 	g := t.find(now, of, &e)
 	if g == nil {
 		g = t.begin(now, of, &e)
@@ -103,18 +106,6 @@ func (t *Errors) Repeat(now time.Time, of Subject, e Error) bool {
 	}
 	t.count(now, g)
 	return true
-}
-
-// cut returns the part of a text that is kept. It ends between two characters.
-func cut(text string) string {
-	if len(text) <= maxErrorText {
-		return text
-	}
-	end := maxErrorText
-	for end > maxErrorText-utf8.UTFMax && !utf8.RuneStart(text[end]) {
-		end--
-	}
-	return text[:end]
 }
 
 func (g *keptGroup) isOld(now time.Time) bool { return now.Sub(g.Last) >= ErrorsLast }

@@ -6,10 +6,11 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"net/netip"
 	"net/url"
 	"strings"
 	"time"
+
+	"reparto/internal/text/loopback"
 )
 
 const (
@@ -188,13 +189,8 @@ func checkKeysURL(s string) error {
 		return fmt.Errorf("is no URL of the web; want one such as https://id.example.com/keys")
 	case u.User != nil:
 		return errors.New("has a name or password in it, which would show in logs; give a URL without")
-	case u.Scheme == "http" && !loopback(u.Hostname()):
+	case u.Scheme == "http" && !loopback.IsHost(u.Hostname()):
 		return fmt.Errorf("is %.200q; want https, as keys come from another machine", s)
 	}
 	return nil
-}
-
-func loopback(host string) bool {
-	ip, err := netip.ParseAddr(host)
-	return host == "localhost" || err == nil && ip.IsLoopback()
 }

@@ -3,6 +3,8 @@ package dial
 import (
 	"net"
 	"strings"
+
+	"reparto/internal/text/loopback"
 )
 
 // Loopback reports whether traffic to a gRPC target, such as "localhost:9090" or
@@ -27,5 +29,5 @@ func Loopback(target string) bool {
 	if err != nil {
 		host = target
 	}
-	return strings.EqualFold(host, "localhost") || net.ParseIP(strings.Trim(host, "[]")).IsLoopback()
+	return loopback.IsHost(host)
 }

@@ -9,6 +9,7 @@ import (
 	"unicode/utf8"
 
 	"reparto/internal/text/clip"
+	"reparto/internal/text/loopback"
 )
 
 // render returns the lines for an event, which may be none, and whether this role knows
@@ -154,7 +155,7 @@ func (o *output) listening(e event) (string, bool) {
 	if err != nil {
 		host, port = e.get("address"), e.get("address")
 	}
-	if ip := net.ParseIP(host); ip != nil && ip.IsLoopback() {
+	if loopback.IsHost(host) {
 		host = "localhost"
 	}
 	line := ""

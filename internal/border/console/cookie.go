@@ -3,9 +3,9 @@ package console
 import (
 	"net"
 	"net/http"
-	"net/netip"
 	"strings"
 
+	"reparto/internal/text/loopback"
 	"reparto/internal/wire/netaddr"
 )
 
@@ -28,8 +28,7 @@ func isLocal(r *http.Request) bool {
 		host = r.Host
 	}
 	host = netaddr.Host(host)
-	ip, _ := netip.ParseAddr(host) // the zero address is no loopback address
-	return ip.IsLoopback() || host == "localhost" || strings.HasSuffix(host, ".localhost")
+	return loopback.IsHost(host) || strings.HasSuffix(host, ".localhost") // unlike Go, browsers ask no DNS for these
 }
 
 // sessionID returns the value of the cookie; empty if the request has none.

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"os"
-	"regexp"
 	"strings"
 
 	"github.com/spf13/pflag"
@@ -12,6 +11,7 @@ import (
 	"reparto/internal/cli"
 	"reparto/internal/cli/storetools"
 	"reparto/internal/server"
+	"reparto/internal/text/shell"
 )
 
 // addStoreFlags defines --store, and --default-store for the command lines of the image and the systemd unit.
@@ -79,9 +79,9 @@ func (o *settings) warnOfUnusedStore() {
 		o.Log.Warn(message, append(fields, "remedy", abandon)...)
 		return
 	}
-	command := "reparto store copy --move " + shellWord(o.Store) + " " + shellWord(configured)
+	command := "reparto store copy --move " + shell.Word(o.Store) + " " + shell.Word(configured)
 	if o.Cluster.Name != defaults.Cluster.Name {
-		command += " --cluster " + shellWord(o.Cluster.Name)
+		command += " --cluster " + shell.Word(o.Cluster.Name)
 	}
 	run := "run the command"
 	if configured != o.unusedStore {
@@ -89,14 +89,4 @@ func (o *settings) warnOfUnusedStore() {
 	}
 	remedy := fmt.Sprintf("stop the balancer, %s, and start the balancer again; or, %s", run, abandon)
 	o.Log.Warn(message, append(fields, "remedy", remedy, "command", command)...)
-}
-
-var plainWord = regexp.MustCompile(`^[\w@%+=:,./-]+$`)
-
-// shellWord quotes s for a POSIX shell, if it needs that.
-func shellWord(s string) string {
-	if plainWord.MatchString(s) {
-		return s
-	}
-	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
 }

@@ -4,9 +4,9 @@ import (
 	"io/fs"
 	"log/slog"
 	"os"
-	"regexp"
 	"runtime"
-	"strings"
+
+	"reparto/internal/text/shell"
 )
 
 const (
@@ -33,16 +33,6 @@ func check(log *slog.Logger, name string, forbidden fs.FileMode, problem, comman
 	}
 	info, err := os.Stat(name) // the code that reads the file reports the error
 	if err == nil && info.Mode().IsRegular() && info.Mode()&forbidden != 0 {
-		log.Warn(problem, "file", name, "mode", info.Mode().String(), "remedy", command+" "+shellWord(name))
+		log.Warn(problem, "file", name, "mode", info.Mode().String(), "remedy", command+" "+shell.Word(name))
 	}
-}
-
-var plainWord = regexp.MustCompile(`^[\w@%+=:,./-]+$`)
-
-// shellWord quotes a path for a POSIX shell, if it needs that. This room may not import internal/text/shell.
-func shellWord(path string) string {
-	if plainWord.MatchString(path) {
-		return path
-	}
-	return "'" + strings.ReplaceAll(path, "'", `'\''`) + "'"
 }

@@ -8,6 +8,7 @@ import (
 
 	"reparto/internal/cli"
 	"reparto/internal/cli/display"
+	"reparto/internal/text/timespan"
 )
 
 const blobsLong = `blobs shows and deletes large payloads and results in the balancer's blob store.
@@ -53,9 +54,9 @@ func (c *caller) blobs(ctx context.Context) error {
 		case !b.Used && left <= 0:
 			kept = "no longer"
 		case !b.Used:
-			kept = display.Span(left)
+			kept = timespan.Rounded(left)
 		}
-		rows = append(rows, []string{display.Clean(b.TaskID), display.Size(b.Size), display.Span(now.Sub(b.Created)), kept, display.Clean(b.Key)})
+		rows = append(rows, []string{display.Clean(b.TaskID), display.Size(b.Size), timespan.Rounded(now.Sub(b.Created)), kept, display.Clean(b.Key)})
 	}
 	if c.asJSON() {
 		return nil

@@ -22,6 +22,7 @@ import (
 	"reparto/internal/cli/compare"
 	"reparto/internal/cli/display"
 	"reparto/internal/core/task"
+	"reparto/internal/text/timespan"
 	"reparto/internal/text/visible"
 )
 
@@ -186,7 +187,7 @@ func (f *compareFlags) print(r *compare.Report) error {
 	}
 	f.printf("\n")
 	row := func(name string, l compare.Latencies) []string {
-		seconds := func(s float64) string { return display.Span(time.Duration(s * float64(time.Second))) }
+		seconds := func(s float64) string { return timespan.Rounded(time.Duration(s * float64(time.Second))) }
 		return []string{name, seconds(l.P50), seconds(l.P99), seconds(l.Max)}
 	}
 	return f.table([]display.Column{{Head: "LATENCY"}, {Head: "P50"}, {Head: "P99"}, {Head: "MAX"}}, [][]string{row("recorded", r.Recorded), row("new", r.New)})

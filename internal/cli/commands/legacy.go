@@ -15,6 +15,7 @@ import (
 	"reparto/internal/border/textport/report"
 	"reparto/internal/cli"
 	"reparto/internal/cli/display"
+	"reparto/internal/text/timespan"
 )
 
 const legacyLong = `legacy lists the addresses that still speak the old text protocol through any
@@ -85,7 +86,7 @@ func (c *caller) legacy(ctx context.Context, gone time.Duration) error {
 		c.printf("\n")
 	}
 	c.printf("%s", legacySummary(shown, all, gone))
-	c.printf("Programs last seen before the balancer started, %s ago, may be missing.\n", display.Span(info.Uptime))
+	c.printf("Programs last seen before the balancer started, %s ago, may be missing.\n", timespan.Rounded(info.Uptime))
 	return nil
 }
 
@@ -108,7 +109,7 @@ func textRows(peers []report.Peer) (rows [][]string) {
 	for _, p := range peers {
 		rows = append(rows, []string{
 			display.Clean(p.Address), strings.ToLower(string(p.Kind)), display.Clean(p.Port), strconv.Itoa(p.Connections),
-			strconv.FormatInt(p.Tasks, 10), display.Span(p.FirstSeen), display.Span(p.LastSeen), display.Clean(p.Adapter),
+			strconv.FormatInt(p.Tasks, 10), timespan.Rounded(p.FirstSeen), timespan.Rounded(p.LastSeen), display.Clean(p.Adapter),
 		})
 	}
 	return rows
@@ -133,7 +134,7 @@ func legacySummary(shown, all []report.Peer, gone time.Duration) string {
 			oldest = max(oldest, p.LastSeen)
 		}
 		fmt.Fprintf(&b, "%s last seen more than %s ago; --gone %s shows all.\n",
-			display.Count(hidden, "more was", "more were"), display.Span(gone), cli.FormatDuration(oldest.Truncate(time.Hour)+time.Hour))
+			display.Count(hidden, "more was", "more were"), timespan.Rounded(gone), timespan.Exact(oldest.Truncate(time.Hour)+time.Hour))
 	}
 	return b.String()
 }

@@ -12,6 +12,7 @@ import (
 
 	"reparto/client/admin"
 	"reparto/internal/cli/display"
+	"reparto/internal/text/timespan"
 )
 
 const nodesLong = `nodes lists the balancers that share the store of this one: their addresses, the
@@ -74,7 +75,7 @@ func (c *caller) nodes(ctx context.Context) error {
 func (c *caller) holders(nodes []admin.Node) error {
 	var rows [][]string
 	for _, n := range nodes {
-		name, beat := display.Clean(n.Name), display.Span(n.LastBeat)
+		name, beat := display.Clean(n.Name), timespan.Rounded(n.LastBeat)
 		switch {
 		case n.Name == "":
 			name, beat = "-", "-"
@@ -105,7 +106,7 @@ func (c *caller) links(nodes []admin.Node) error {
 			state = "stopping"
 		}
 		if l.RoundTrip > 0 {
-			trip = display.Span(l.RoundTrip)
+			trip = timespan.Rounded(l.RoundTrip)
 		}
 		var free []string
 		for _, f := range slices.Sorted(maps.Keys(l.Free)) {

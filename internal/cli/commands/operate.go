@@ -16,6 +16,7 @@ import (
 	"reparto/internal/cli/dashboard"
 	"reparto/internal/cli/display"
 	"reparto/internal/text/parse"
+	"reparto/internal/text/timespan"
 )
 
 func newWorkers() *cobra.Command {
@@ -70,7 +71,7 @@ func (c *caller) workerRow(w admin.Worker) []string {
 	cells := []string{
 		display.Clean(w.ID), dashboard.PeerAddress(w.Address), dashboard.WorkerState(w), fmt.Sprintf("%d/%d", w.FreeSlots, w.Slots),
 		strconv.FormatInt(w.Done, 10), strconv.FormatInt(w.Failed, 10),
-		display.Span(w.Connected), display.Span(w.LastHeard), c.short(strings.Join(w.Functions, ","), 60),
+		timespan.Rounded(w.Connected), timespan.Rounded(w.LastHeard), c.short(strings.Join(w.Functions, ","), 60),
 	}
 	cells = append(cells, c.workerFigures(w)...)
 	if c.cluster {

@@ -12,8 +12,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"reparto/client/schedules"
-	"reparto/internal/cli"
 	"reparto/internal/cli/display"
+	"reparto/internal/text/timespan"
 )
 
 func newScheduleList() *cobra.Command {
@@ -90,7 +90,7 @@ func scheduleFields(s schedules.Info) (all [][2]string) {
 	add(true, "when", scheduleTimes(s))
 	add(!s.Start.IsZero(), "start", display.At(s.Start))
 	add(!s.End.IsZero(), "end", display.At(s.End))
-	add(s.Jitter > 0, "jitter", cli.FormatDuration(s.Jitter))
+	add(s.Jitter > 0, "jitter", timespan.Exact(s.Jitter))
 	add(true, "function", s.Task.Function)
 	add(len(s.Task.Payload) > 0, "payload", fmt.Sprintf("%.200q (%s)", s.Task.Payload, display.Size(int64(len(s.Task.Payload)))))
 	add(s.ContentWithheld, "payload", "withheld")
@@ -100,16 +100,16 @@ func scheduleFields(s schedules.Info) (all [][2]string) {
 	}
 	add(s.Task.Priority > 0, "priority", s.Task.Priority)
 	add(s.Task.MaxAttempts > 0, "max attempts", s.Task.MaxAttempts)
-	add(s.Task.AttemptTimeout > 0, "attempt timeout", cli.FormatDuration(s.Task.AttemptTimeout))
-	add(s.Task.TTL > 0, "ttl", cli.FormatDuration(s.Task.TTL))
-	add(s.Task.Retention > 0, "retention", cli.FormatDuration(s.Task.Retention))
+	add(s.Task.AttemptTimeout > 0, "attempt timeout", timespan.Exact(s.Task.AttemptTimeout))
+	add(s.Task.TTL > 0, "ttl", timespan.Exact(s.Task.TTL))
+	add(s.Task.Retention > 0, "retention", timespan.Exact(s.Task.Retention))
 	add(s.Task.Manual, "manual", "yes")
 	add(s.Task.Unique != "", "unique", s.Task.Unique)
 	add(s.Task.UniqueUntilStart, "unique until", "start")
-	add(s.Task.FailedRetention > 0, "failed retention", cli.FormatDuration(s.Task.FailedRetention))
+	add(s.Task.FailedRetention > 0, "failed retention", timespan.Exact(s.Task.FailedRetention))
 	add(s.Task.OnFinish.Function != "", "on finish", s.Task.OnFinish.Function)
 	add(true, "overlap", flagName(s.Overlap))
-	add(true, "catch-up", flagName(s.CatchUp)+", within "+cli.FormatDuration(s.CatchUpWindow))
+	add(true, "catch-up", flagName(s.CatchUp)+", within "+timespan.Exact(s.CatchUpWindow))
 	add(s.PauseAfterFailures > 0, "failures", fmt.Sprintf("%d in a row; pauses at %d", s.Failures, s.PauseAfterFailures))
 	if s.RunsLeft != nil {
 		add(true, "runs left", *s.RunsLeft)
@@ -147,8 +147,8 @@ func scheduleTimes(s schedules.Info) string {
 	if len(all) > 0 {
 		all[len(all)-1] += " (" + cmp.Or(s.Zone, "UTC") + ")"
 	}
-	if every := "every " + cli.FormatDuration(s.Every); s.Offset > 0 {
-		all = append(all, every+" + "+cli.FormatDuration(s.Offset))
+	if every := "every " + timespan.Exact(s.Every); s.Offset > 0 {
+		all = append(all, every+" + "+timespan.Exact(s.Offset))
 	} else if s.Every > 0 {
 		all = append(all, every)
 	}

@@ -11,6 +11,7 @@ import (
 	"reparto/client"
 	"reparto/gen/reason"
 	"reparto/internal/cli/display"
+	"reparto/internal/text/timespan"
 )
 
 // maxShownSteps is how many steps get prints without --wide.
@@ -134,7 +135,7 @@ func (c *caller) printSteps(t *client.TaskInfo) error {
 		} else if s.Kind == client.KindReceive || s.Kind == client.KindCloseInbox {
 			value = display.Clean(takenText(taken[s.Name]))
 		}
-		rows = append(rows, []string{display.Clean(s.Name), strings.ToLower(string(s.Kind)), strconv.Itoa(s.Attempt), display.Moment(s.Started), display.Span(s.Ended.Sub(s.Started)), value})
+		rows = append(rows, []string{display.Clean(s.Name), strings.ToLower(string(s.Kind)), strconv.Itoa(s.Attempt), display.Moment(s.Started), timespan.Rounded(s.Ended.Sub(s.Started)), value})
 	}
 	return c.table(stepColumns, rows)
 }

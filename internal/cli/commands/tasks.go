@@ -18,6 +18,7 @@ import (
 	"reparto/gen/reason"
 	"reparto/internal/cli"
 	"reparto/internal/cli/display"
+	"reparto/internal/text/timespan"
 )
 
 // aboutTasks returns a command that calls do for each of its task IDs. The shell
@@ -227,7 +228,7 @@ func (c *caller) attempts(list []client.Attempt) (rows [][]string) {
 	for _, a := range list {
 		took, ended := "-", "runs"
 		if !a.Ended.IsZero() {
-			took, ended = display.Span(a.Ended.Sub(a.Started)), "result"
+			took, ended = timespan.Rounded(a.Ended.Sub(a.Started)), "result"
 		}
 		if a.Err != nil && failureOf(a.Err).Reason == string(reason.Suspended) {
 			ended = cmp.Or(c.short(failedTry(a.Err), 120), "suspended")

@@ -10,6 +10,7 @@ import (
 
 	"reparto/internal/api/auth"
 	"reparto/internal/cli"
+	"reparto/internal/text/timespan"
 	"reparto/internal/text/visible"
 )
 
@@ -41,7 +42,7 @@ principal; it does not reveal the token. No balancer is needed.`,
 		var until time.Time
 		switch {
 		case cmd.Flags().Changed("expires") && (expires < time.Second || expires > maxExpires):
-			return cli.Usagef("--expires is %v; give 1s to 100 years, or leave it out for a token that is valid for ever", cli.FormatDuration(expires))
+			return cli.Usagef("--expires is %v; give 1s to 100 years, or leave it out for a token that is valid for ever", timespan.Exact(expires))
 		case expires != 0:
 			until = time.Now().Add(expires).UTC().Truncate(time.Second)
 		}

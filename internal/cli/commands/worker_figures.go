@@ -9,6 +9,7 @@ import (
 
 	"reparto/client/admin"
 	"reparto/internal/cli/display"
+	"reparto/internal/text/timespan"
 )
 
 const workerFiguresLong = `The last columns compare each worker with the others of one function, which OF
@@ -38,7 +39,7 @@ func (c *caller) workerFigures(w admin.Worker) []string {
 		run = "<1ms"
 	}
 	if figures.RunTime >= time.Millisecond {
-		run = display.Span(figures.RunTime)
+		run = timespan.Rounded(figures.RunTime)
 	}
 	if figures.Concern == admin.ConcernSlow {
 		run += fmt.Sprintf("(%.0fx)", figures.TimesMedian)
@@ -54,5 +55,5 @@ func (c *caller) lastError(e *admin.RecentError) string {
 	if e == nil {
 		return "-"
 	}
-	return display.Span(e.Ago.Truncate(time.Second)) + " ago: " + c.short(cmp.Or(e.Message, e.Reason), 80)
+	return timespan.Rounded(e.Ago.Truncate(time.Second)) + " ago: " + c.short(cmp.Or(e.Message, e.Reason), 80)
 }

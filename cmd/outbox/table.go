@@ -20,6 +20,7 @@ import (
 	"reparto/internal/cli"
 	"reparto/internal/host/location"
 	"reparto/internal/store/postgres/pgdial"
+	"reparto/internal/text/timespan"
 	"reparto/internal/text/visible"
 )
 
@@ -147,7 +148,7 @@ func newStatus() *cobra.Command {
 func printStatus(to io.Writer, s outbox.Status, refused []outbox.Refused) error {
 	text := fmt.Sprint("waiting: ", s.Rows)
 	if s.Rows > 0 {
-		text += ", the oldest for " + cli.FormatDuration(s.Oldest.Round(time.Second))
+		text += ", the oldest for " + timespan.Exact(s.Oldest.Round(time.Second))
 	}
 	lines := []string{text, fmt.Sprint("refused: ", s.Refused)}
 	if s.Distant > 0 {

@@ -9,28 +9,9 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
-
-	"reparto/internal/text/parse"
 )
 
-func TestParseDuration_Units_AddUp(t *testing.T) {
-	for s, want := range map[string]time.Duration{
-		"90d": 90 * day, "2w": 14 * day, "1w2d12h": 9*day + 12*time.Hour, "1.5d": 36 * time.Hour, "-1d": -day,
-		"250ms": 250 * time.Millisecond, "1h30m": 90 * time.Minute, "0": 0,
-		"": -1, "5": -1, "d": -1, "1.2.3d": -1, "1 d": day, "200000d": -1, "1x": -1,
-	} {
-		d, err := parse.Duration(s)
-		if err != nil && !strings.Contains(err.Error(), "want a duration such as") {
-			t.Errorf("%q: %v", s, err)
-		}
-		if wrong := want == -1; wrong != (err != nil) || !wrong && d != want {
-			t.Errorf("%q is %v, %v; want %v", s, d, err, want)
-		}
-		if again, err := parse.Duration(FormatDuration(d)); again != d || err != nil {
-			t.Errorf("%v is formatted as %q", d, FormatDuration(d))
-		}
-	}
-}
+const day = 24 * time.Hour
 
 // Every way to set a duration accepts days and weeks.
 func TestRun_DurationInDays_IsAccepted(t *testing.T) {

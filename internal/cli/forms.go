@@ -14,6 +14,7 @@ import (
 	"reparto/internal/host/flagunit"
 	"reparto/internal/host/location"
 	"reparto/internal/text/parse"
+	"reparto/internal/text/timespan"
 )
 
 // reading converts what a user has typed to what a flag of pflag reads.
@@ -92,7 +93,7 @@ func (f *typedFlag) Set(typed string) error {
 func (f *typedFlag) String() string {
 	text := f.Value.String()
 	if d, err := time.ParseDuration(text); err == nil && f.Type() == "duration" {
-		return FormatDuration(d)
+		return timespan.Exact(d)
 	}
 	return text
 }

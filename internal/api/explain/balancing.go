@@ -5,6 +5,7 @@ import (
 
 	"reparto/internal/core/task"
 	"reparto/internal/engine/dispatch"
+	"reparto/internal/text/timespan"
 )
 
 // explainBalancing returns a sentence for each of the settings balance and max-wait that an unfinished task's function
@@ -22,7 +23,7 @@ func explainBalancing(x *dispatch.Explanation) (says []string) {
 	}
 	switch {
 	case b.WaitLeft > 0:
-		say("Unless it starts within %s, it expires: its function has a max-wait of %v.", about(b.WaitLeft), b.MaxWait)
+		say("Unless it starts within %s, it expires: its function has a max-wait of %v.", timespan.Rounded(b.WaitLeft), b.MaxWait)
 	case b.MaxWait > 0 && r.State == task.Queued:
 		say("Its function's max-wait of %v does not apply: that ends only calls that have had no attempt.", b.MaxWait)
 	}

@@ -14,6 +14,7 @@ import (
 	"reparto/internal/core/task"
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/engine/problem"
+	"reparto/internal/text/timespan"
 	"reparto/internal/wire/convert"
 	"reparto/internal/wire/remedy"
 )
@@ -58,7 +59,7 @@ func (s *Explainer) Explain(ctx context.Context, x *dispatch.Explanation) (*pb.E
 	s.explainStep(ctx, resp, x)
 	if h := x.SlotHolder; h.Slots > 0 && s.SeesAll { // the function may be another owner's
 		resp.Explanation += fmt.Sprintf(" Tasks of %s hold %d of the slots, the oldest for %s.",
-			h.Function, h.Slots, about(h.Longest))
+			h.Function, h.Slots, timespan.Rounded(h.Longest))
 	}
 	if x.Overdue {
 		resp.Explanation += " The attempt's time has run out, and the task waits for its handler to return: " +
@@ -68,7 +69,7 @@ func (s *Explainer) Explain(ctx context.Context, x *dispatch.Explanation) (*pb.E
 	}
 	resp.Explanation += explainFailing(x.Failing)
 	for _, stall := range x.Stalls {
-		resp.Explanation += fmt.Sprintf(" The balancer has been stalled for %s: %s. Remedy: %s.", about(stall.For), strings.ToValidUTF8(stall.Problem, "\uFFFD"), stall.Remedy)
+		resp.Explanation += fmt.Sprintf(" The balancer has been stalled for %s: %s. Remedy: %s.", timespan.Rounded(stall.For), strings.ToValidUTF8(stall.Problem, "\uFFFD"), stall.Remedy)
 	}
 	resp.Explanation += s.explainScope(ctx, x)
 	if err := s.explainAfter(ctx, resp, x.Record); err != nil {

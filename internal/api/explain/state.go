@@ -9,6 +9,7 @@ import (
 	"reparto/internal/core/task"
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/text/shell"
+	"reparto/internal/text/timespan"
 	"reparto/internal/wire/remedy"
 )
 
@@ -30,17 +31,17 @@ func State(x *dispatch.Explanation, why *pb.Failure) string {
 	case x.Waits() != 0:
 		say("%s", explainWaits(x))
 	case x.Node != "" && !x.Unsent && x.WorkerID != "":
-		say("It was handed over to balancer %s and runs at worker %s there, attempt %d, for %s.", x.Node, x.WorkerID, x.Attempt, about(x.Running))
+		say("It was handed over to balancer %s and runs at worker %s there, attempt %d, for %s.", x.Node, x.WorkerID, x.Attempt, timespan.Rounded(x.Running))
 	case x.Node != "" && !x.Unsent:
-		say("It was handed over to balancer %s %s ago, attempt %d.", x.Node, about(x.Running), x.Attempt)
+		say("It was handed over to balancer %s %s ago, attempt %d.", x.Node, timespan.Rounded(x.Running), x.Attempt)
 	case x.Node != "":
 		say("It is assigned to balancer %s and not sent yet: the store has not recorded the attempt or read the payload.", x.Node)
 	case x.Unsent:
 		say("It is assigned to worker %s and not sent yet: the store has not recorded the attempt or read the payload.", x.WorkerID)
 	case r.State == task.Running && x.LastHeard < 0:
-		say("It runs at worker %s, attempt %d, for %s; the worker is not connected.", x.WorkerID, x.Attempt, about(x.Running))
+		say("It runs at worker %s, attempt %d, for %s; the worker is not connected.", x.WorkerID, x.Attempt, timespan.Rounded(x.Running))
 	case r.State == task.Running:
-		say("It runs at worker %s, attempt %d, for %s; the worker was last heard %s ago.", x.WorkerID, x.Attempt, about(x.Running), about(x.LastHeard))
+		say("It runs at worker %s, attempt %d, for %s; the worker was last heard %s ago.", x.WorkerID, x.Attempt, timespan.Rounded(x.Running), timespan.Rounded(x.LastHeard))
 	case limited(x):
 		say("It waits for a limit: %s; %s.", explainLimits(x), before(x.Position))
 	default:
@@ -167,17 +168,6 @@ func before(position int) string {
 		return "about 1 task is before it"
 	}
 	return fmt.Sprintf("about %d tasks are before it", position)
-}
-
-// about rounds a duration for messages.
-func about(d time.Duration) string {
-	switch {
-	case d < time.Second:
-		return d.Round(time.Millisecond).String()
-	case d < time.Minute:
-		return d.Round(100 * time.Millisecond).String()
-	}
-	return d.Round(time.Second).String()
 }
 
 // explainAnswer continues the sentence on the end of a manual task.

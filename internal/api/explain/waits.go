@@ -6,6 +6,7 @@ import (
 
 	"reparto/internal/core/task"
 	"reparto/internal/engine/dispatch"
+	"reparto/internal/text/timespan"
 )
 
 // explainWaits describes the first of the things that keep a task from its queue.
@@ -69,7 +70,7 @@ func explainLimits(x *dispatch.Explanation) string {
 			says = append(says, fmt.Sprintf("%d of %d tasks %s run", u.Running, u.MaxRunning, of))
 		}
 		if u.NextToken > 0 {
-			says = append(says, fmt.Sprintf("the next token for tasks %s comes in %s", of, about(u.NextToken)))
+			says = append(says, fmt.Sprintf("the next token for tasks %s comes in %s", of, timespan.Rounded(u.NextToken)))
 		}
 	}
 	if key := x.Record.Key; key != "" {

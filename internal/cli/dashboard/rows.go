@@ -6,10 +6,10 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"reparto/client/admin"
 	"reparto/internal/cli/display"
+	"reparto/internal/text/timespan"
 )
 
 // Row is a function or a worker in a table.
@@ -48,18 +48,7 @@ func latency(l admin.Latency) cell {
 	if l.Count == 0 {
 		return cell{"-", 0}
 	}
-	return cell{brief(l.P50) + "/" + brief(l.P99), l.P99.Seconds()}
-}
-
-// brief formats a duration with two or three digits.
-func brief(d time.Duration) string {
-	switch {
-	case d < time.Millisecond:
-		return d.Round(time.Microsecond).String()
-	case d < 10*time.Millisecond:
-		return d.Round(100 * time.Microsecond).String()
-	}
-	return display.Span(d)
+	return cell{timespan.Rounded(l.P50) + "/" + timespan.Rounded(l.P99), l.P99.Seconds()}
 }
 
 func FunctionRows(p *Picture) (rows []Row) {
@@ -98,7 +87,7 @@ func WorkerRows(p, before *Picture) (rows []Row) {
 		}
 		r := Row{name: w.ID, node: w.Node, cells: []cell{
 			word(display.Clean(w.ID)), word(PeerAddress(w.Address)), word(WorkerState(w)), slotsOf(w), rate, number(w.Done),
-			number(w.Failed), {display.Span(w.LastHeard), w.LastHeard.Seconds()},
+			number(w.Failed), {timespan.Rounded(w.LastHeard), w.LastHeard.Seconds()},
 		}}
 		if p.Cluster {
 			r.cells = slices.Insert(r.cells, 1, word(cmp.Or(display.Clean(w.Node), "-")))
@@ -181,7 +170,7 @@ func Headlines(p *Picture) [2]string {
 	for _, w := range p.Workers {
 		slots, used = slots+w.Slots, used+w.Slots-w.FreeSlots
 	}
-	about := fmt.Sprintf("%s, %s, up %s, store %s", display.Clean(i.Version), state, display.Span(i.Uptime), display.Clean(i.Store))
+	about := fmt.Sprintf("%s, %s, up %s, store %s", display.Clean(i.Version), state, timespan.Rounded(i.Uptime), display.Clean(i.Store))
 	if e := i.StoreError; e != "" {
 		about += " FAILS: " + display.Short(e, 80)
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/charmbracelet/x/ansi"
 
 	"reparto/internal/cli/display"
+	"reparto/internal/text/timespan"
 )
 
 var (
@@ -71,7 +72,7 @@ func (t *topModel) bottom() string {
 	case t.filtering:
 		return "/" + filter + "▏  enter keeps the filter, esc removes it"
 	case t.failed != nil:
-		return alarm.Render(t.trouble("; the view is " + display.Span(time.Since(t.now.At)) + " old"))
+		return alarm.Render(t.trouble("; the view is " + timespan.Rounded(time.Since(t.now.At)) + " old"))
 	case t.notice != "":
 		return t.notice
 	}

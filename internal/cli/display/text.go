@@ -10,6 +10,7 @@ import (
 	"github.com/dustin/go-humanize"
 
 	"reparto/internal/text/shell"
+	"reparto/internal/text/timespan"
 )
 
 // Clean makes untrusted text safe for a terminal: it escapes non-printing characters as
@@ -56,7 +57,7 @@ func Oldest(age time.Duration) string {
 	if age == 0 {
 		return "-"
 	}
-	return Span(age)
+	return timespan.Rounded(age)
 }
 
 func NameList(names []string) string { return Clean(strings.Join(names, ", ")) }

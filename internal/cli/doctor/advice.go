@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"reparto/internal/text/timespan"
 )
 
 // Advice lists changes to a proxy's configuration.
@@ -88,7 +90,7 @@ func (e *examination) advice() []Advice {
 
 // longer returns the reason for a longer time limit.
 func longer(t fault) string {
-	return fmt.Sprintf("idle streams were cut after %s; make it longer than the longest task", span(t.after))
+	return fmt.Sprintf("idle streams were cut after %s; make it longer than the longest task", timespan.Rounded(t.after))
 }
 
 func linesOfHAProxy(t fault) []line {

@@ -14,7 +14,6 @@ import (
 	"fmt"
 	"net"
 	"slices"
-	"strings"
 	"time"
 
 	"google.golang.org/grpc"
@@ -197,26 +196,3 @@ func (e *examination) within(ctx context.Context) (context.Context, context.Canc
 
 // millis returns milliseconds, for Finding.Values.
 func millis(d time.Duration) float64 { return float64(d.Microseconds()) / 1000 }
-
-// span formats a duration with few digits, for people.
-func span(d time.Duration) string {
-	switch whole := d.Abs(); {
-	case whole < time.Millisecond:
-		d = d.Round(time.Microsecond)
-	case whole < 900*time.Millisecond:
-		d = d.Round(100 * time.Microsecond)
-	case whole < time.Minute:
-		d = d.Round(100 * time.Millisecond)
-	case whole < 48*time.Hour:
-		d = d.Round(time.Second)
-	default:
-		return fmt.Sprintf("%d days", int(d.Hours()/24))
-	}
-	text := d.String()
-	for _, nothing := range []string{"m0s", "h0m"} {
-		if strings.HasSuffix(text, nothing) {
-			text = text[:len(text)-2]
-		}
-	}
-	return text
-}

@@ -16,6 +16,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	pb "reparto/gen/reparto/v1"
+	"reparto/internal/text/timespan"
 )
 
 // pingEvery is the interval at which our commands and SDKs ping a connection.
@@ -89,17 +90,17 @@ func (e *examination) idleClient(pinged, silent held) {
 	case worse.openErr != nil:
 		f.Said, f.Do = "no stream to hold: "+errorText(worse.openErr), "see the checks before this one"
 	case worse.ok():
-		f.Status, f.Said = OK, fmt.Sprintf("a client's stream on which nothing passed was kept for %s, and worked at once", span(e.o.Idle))
+		f.Status, f.Said = OK, fmt.Sprintf("a client's stream on which nothing passed was kept for %s, and worked at once", timespan.Rounded(e.o.Idle))
 	case info(worse.cut) != nil:
-		f.Said, f.Do = fmt.Sprintf("the balancer itself ended the stream after %s: %s", span(worse.lasted), errorText(worse.cut)), "see the balancer's log"
+		f.Said, f.Do = fmt.Sprintf("the balancer itself ended the stream after %s: %s", timespan.Rounded(worse.lasted), errorText(worse.cut)), "see the balancer's log"
 	case pinged.ok():
 		f.Status = Warn
-		f.Said = fmt.Sprintf("a client's stream on which nothing passes %s; a ping every %s keeps it", howItEnded(silent), span(pingEvery))
+		f.Said = fmt.Sprintf("a client's stream on which nothing passes %s; a ping every %s keeps it", howItEnded(silent), timespan.Rounded(pingEvery))
 		f.Do = "let programs ping, as ours do (keepalive of gRPC, 20 s): the proxies in between count connections, not streams"
 		e.addFault(fault{kind: idleCut, after: silent.lasted})
 	case worse.cut != nil && e.heartbeat() > 0 && worse.lasted >= e.heartbeat()*3/2:
 		f.Status = Warn
-		f.Said = fmt.Sprintf("a client's stream on which nothing passes %s; heartbeats every %s keep it while tasks are in flight", howItEnded(worse), span(e.heartbeat()))
+		f.Said = fmt.Sprintf("a client's stream on which nothing passes %s; heartbeats every %s keep it while tasks are in flight", howItEnded(worse), timespan.Rounded(e.heartbeat()))
 		f.Do = "a client that sends no empty frames, or calls Submit once for each task, loses tasks that take longer: raise the time limits of the proxies in between above the longest task"
 		e.addFault(fault{kind: idleCut, after: worse.lasted})
 	default:
@@ -109,7 +110,7 @@ func (e *examination) idleClient(pinged, silent held) {
 		case worse.lasted > pingEvery:
 			f.Said += "; pings do not keep it"
 		default:
-			f.Said += fmt.Sprintf("; that is too soon for a ping to help, which comes every %s", span(pingEvery))
+			f.Said += fmt.Sprintf("; that is too soon for a ping to help, which comes every %s", timespan.Rounded(pingEvery))
 		}
 		f.Do = "a client that waits longer for a task loses it: raise the time limits of the proxies in between above the longest task"
 		e.addFault(fault{kind: idleCut, after: worse.lasted})
@@ -133,9 +134,9 @@ func worse(pinged, silent held) held {
 // howItEnded describes how a stream ended, as part of a sentence.
 func howItEnded(h held) string {
 	if h.cut != nil {
-		return fmt.Sprintf("was cut after %s (%s)", span(h.lasted), errorText(h.cut))
+		return fmt.Sprintf("was cut after %s (%s)", timespan.Rounded(h.lasted), errorText(h.cut))
 	}
-	return fmt.Sprintf("looked as if it were there after %s, and carried nothing any more (%s)", span(h.lasted), errorText(h.dead))
+	return fmt.Sprintf("looked as if it were there after %s, and carried nothing any more (%s)", timespan.Rounded(h.lasted), errorText(h.dead))
 }
 
 func (e *examination) idleWorker(h held) {
@@ -149,14 +150,14 @@ func (e *examination) idleWorker(h held) {
 	case h.openErr != nil:
 		f.Said, f.Do = "no worker could register: "+errorText(h.openErr), "see the balancer's log"
 	case h.cut == nil:
-		f.Status, f.Said = OK, fmt.Sprintf("a worker's stream with its heartbeats alone was kept for %s", span(e.o.Idle))
+		f.Status, f.Said = OK, fmt.Sprintf("a worker's stream with its heartbeats alone was kept for %s", timespan.Rounded(e.o.Idle))
 	case info(h.cut) != nil:
-		f.Said, f.Do = fmt.Sprintf("the balancer itself ended the stream after %s: %s", span(h.lasted), errorText(h.cut)), "see the balancer's log"
+		f.Said, f.Do = fmt.Sprintf("the balancer itself ended the stream after %s: %s", timespan.Rounded(h.lasted), errorText(h.cut)), "see the balancer's log"
 	default:
-		f.Said = fmt.Sprintf("a worker's stream with its heartbeats alone was cut after %s (%s)", span(h.lasted), errorText(h.cut))
+		f.Said = fmt.Sprintf("a worker's stream with its heartbeats alone was cut after %s (%s)", timespan.Rounded(h.lasted), errorText(h.cut))
 		f.Do = "raise the time limits of the proxies in between well above the heartbeat interval"
 		if every := e.info.GetLimits().GetHeartbeatInterval().AsDuration(); every > 0 {
-			f.Do += " of " + span(every)
+			f.Do += " of " + timespan.Rounded(every)
 		}
 		e.addFault(fault{kind: idleCut, after: h.lasted})
 	}
@@ -185,7 +186,7 @@ func (e *examination) holdClient(ctx context.Context, conn *grpc.ClientConn) (h 
 	select {
 	case h.dead = <-used:
 	case <-limit.C:
-		h.dead = fmt.Errorf("no answer within %s", span(e.o.Timeout))
+		h.dead = fmt.Errorf("no answer within %s", timespan.Rounded(e.o.Timeout))
 	}
 	return h
 }

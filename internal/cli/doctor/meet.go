@@ -17,6 +17,7 @@ import (
 
 	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
+	"reparto/internal/text/timespan"
 	"reparto/internal/wire/feature"
 )
 
@@ -88,9 +89,9 @@ func (e *examination) checkBalancer(ctx context.Context) bool {
 		e.found(Finding{
 			Check: "balancer", Status: OK,
 			Said: fmt.Sprintf("Reparto %s, up for %s; messages up to %s, payloads up to %s, tasks up to %s long, a heartbeat every %s",
-				resp.GetVersion(), span(resp.GetUptime().AsDuration()),
+				resp.GetVersion(), timespan.Rounded(resp.GetUptime().AsDuration()),
 				humanize.IBytes(uint64(l.GetMaxMessageBytes())), humanize.IBytes(uint64(l.GetMaxPayloadBytes())),
-				span(l.GetMaxTimeout().AsDuration()), span(l.GetHeartbeatInterval().AsDuration())),
+				timespan.Rounded(l.GetMaxTimeout().AsDuration()), timespan.Rounded(l.GetHeartbeatInterval().AsDuration())),
 			Values: map[string]any{
 				"version": resp.GetVersion(), "server_id": resp.GetServerId(), "max_message_bytes": l.GetMaxMessageBytes(),
 				"max_payload_bytes": l.GetMaxPayloadBytes(),

@@ -11,6 +11,7 @@ import (
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 
 	pb "reparto/gen/reparto/v1"
+	"reparto/internal/text/timespan"
 )
 
 // rounds is the number of round trips to measure.
@@ -21,7 +22,7 @@ func measured(check, what string, took []time.Duration) Finding {
 	slices.Sort(took)
 	p50, longest := took[len(took)/2], took[len(took)-1]
 	return Finding{
-		Check: check, Status: OK, Said: fmt.Sprintf("%s, the median of %d %s; the longest took %s", span(p50), len(took), what, span(longest)),
+		Check: check, Status: OK, Said: fmt.Sprintf("%s, the median of %d %s; the longest took %s", timespan.Rounded(p50), len(took), what, timespan.Rounded(longest)),
 		Values: map[string]any{"p50_ms": millis(p50), "min_ms": millis(took[0]), "max_ms": millis(longest), "count": len(took)},
 	}
 }

@@ -11,6 +11,7 @@ import (
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/engine/problem"
 	"reparto/internal/text/shell"
+	"reparto/internal/text/timespan"
 )
 
 const (
@@ -91,7 +92,7 @@ func problemFinding(p *pb.Problem, flags []string) Finding {
 		f.Status, f.Do = OK, ""
 	}
 	if p.GetArea() == string(problem.StalledArea) {
-		f.Said = fmt.Sprintf("for %s: %s", span(p.GetAge().AsDuration()), f.Said)
+		f.Said = fmt.Sprintf("for %s: %s", timespan.Rounded(p.GetAge().AsDuration()), f.Said)
 	}
 	if p.GetNode() != "" {
 		f.Said = "at " + p.GetNode() + ": " + f.Said

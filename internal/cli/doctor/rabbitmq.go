@@ -8,6 +8,7 @@ import (
 
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/engine/link/rabbit"
+	"reparto/internal/text/timespan"
 )
 
 // ExamineRabbitMQ examines the server through which balancers exchange tasks: login, version,
@@ -54,7 +55,7 @@ func brokerDelivery(i *rabbit.Inspection) Finding {
 	case i.Err != nil:
 		f.Said, f.Do = oneLine(i.Err.Error()), "see the log of RabbitMQ"
 	default:
-		f.Status, f.Said = OK, "no alarm, and the permissions suffice; a message arrives in "+span(i.Delivery)
+		f.Status, f.Said = OK, "no alarm, and the permissions suffice; a message arrives in "+timespan.Rounded(i.Delivery)
 		f.Values = map[string]any{"delivery_ms": millis(i.Delivery)}
 	}
 	return f

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"golang.org/x/net/http/httpproxy"
+
+	"reparto/internal/text/timespan"
 )
 
 // place is the location of a target, as far as it can be determined without gRPC.
@@ -99,13 +101,13 @@ func (e *examination) lookUp(ctx context.Context) []string {
 	took := time.Since(began)
 	if err != nil {
 		e.found(Finding{
-			Check: "name", Status: Fail, Said: fmt.Sprintf("%s is not found after %s: %v", e.at.host, span(took), err),
+			Check: "name", Status: Fail, Said: fmt.Sprintf("%s is not found after %s: %v", e.at.host, timespan.Rounded(took), err),
 			Do: "check the name in --balancer, and the name server that this machine asks",
 		})
 		return nil
 	}
 	f := Finding{
-		Check: "name", Status: OK, Said: fmt.Sprintf("%s is %s (%s)", e.at.host, strings.Join(hosts, ", "), span(took)),
+		Check: "name", Status: OK, Said: fmt.Sprintf("%s is %s (%s)", e.at.host, strings.Join(hosts, ", "), timespan.Rounded(took)),
 		Values: map[string]any{"addresses": hosts, "took_ms": millis(took)},
 	}
 	if took > time.Second {
@@ -134,7 +136,7 @@ func (e *examination) connect(ctx context.Context, addresses []string) bool {
 			bad, last = append(bad, fmt.Sprintf("%s: %s", address, reasonOf(err))), err
 			continue
 		}
-		good = append(good, fmt.Sprintf("%s in %s", address, span(took)))
+		good = append(good, fmt.Sprintf("%s in %s", address, timespan.Rounded(took)))
 		if e.firstConn == nil {
 			e.firstConn, fastest, e.at.address = conn, took, address
 			continue

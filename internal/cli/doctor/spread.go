@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc"
 
 	pb "reparto/gen/reparto/v1"
+	"reparto/internal/text/timespan"
 )
 
 // clockSample is a sample of a balancer's clock.
@@ -118,7 +119,7 @@ func (e *examination) clock(context.Context) {
 		which = "behind"
 	}
 	f := Finding{
-		Check: "clock", Status: OK, Said: fmt.Sprintf("the balancer's is %s %s this machine's, give or take %s", span(worst.ahead.Abs()), which, span(unsure)),
+		Check: "clock", Status: OK, Said: fmt.Sprintf("the balancer's is %s %s this machine's, give or take %s", timespan.Rounded(worst.ahead.Abs()), which, timespan.Rounded(unsure)),
 		Values: map[string]any{"ahead_ms": millis(worst.ahead), "unsure_ms": millis(unsure)},
 	}
 	if worst.ahead.Abs()-unsure > skewWarning {

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"google.golang.org/grpc/credentials"
+
+	"reparto/internal/text/timespan"
 )
 
 // handshake checks TLS, if it is configured, and reports whether gRPC may work.
@@ -40,7 +42,7 @@ func (e *examination) handshake(ctx context.Context) bool {
 	state := info.(credentials.TLSInfo).State
 	e.found(Finding{
 		Check: "tls", Status: OK,
-		Said:   fmt.Sprintf("%s, %s, in %s", tls.VersionName(state.Version), tls.CipherSuiteName(state.CipherSuite), span(took)),
+		Said:   fmt.Sprintf("%s, %s, in %s", tls.VersionName(state.Version), tls.CipherSuiteName(state.CipherSuite), timespan.Rounded(took)),
 		Values: map[string]any{"version": tls.VersionName(state.Version), "took_ms": millis(took)},
 	})
 	e.certificate(state.PeerCertificates)
@@ -114,15 +116,15 @@ func (e *examination) expiry(check, what string, chain []*x509.Certificate, do s
 	switch {
 	case left <= 0:
 		f.Status, f.Do = Fail, do
-		said = append(said, fmt.Sprintf("%sexpired %s ago, at %s", whose, span(-left), end))
+		said = append(said, fmt.Sprintf("%sexpired %s ago, at %s", whose, timespan.Rounded(-left), end))
 	case e.o.Now().Before(leaf.NotBefore):
 		f.Status, f.Do = Fail, "wait, or set the clock of this machine right"
 		said = append(said, "not valid before "+leaf.NotBefore.UTC().Format(time.RFC3339))
 	case left < e.o.ExpiryWarning:
 		f.Status, f.Do = Warn, do
-		said = append(said, fmt.Sprintf("%sexpires in %s, at %s", whose, span(left), end))
+		said = append(said, fmt.Sprintf("%sexpires in %s, at %s", whose, timespan.Rounded(left), end))
 	default:
-		said = append(said, fmt.Sprintf("%sgood for %s, until %s", whose, span(left), end))
+		said = append(said, fmt.Sprintf("%sgood for %s, until %s", whose, timespan.Rounded(left), end))
 	}
 	f.Said = strings.Join(said, ", ")
 	e.found(f)

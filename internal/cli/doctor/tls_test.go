@@ -38,7 +38,7 @@ func TestCertificate_Valid_IsFine(t *testing.T) {
 	b := serveTLS(t, ca, securetest.Leaf{Name: "balancer", NotAfter: time.Now().Add(100 * 24 * time.Hour)})
 	r := b.examine(t, Options{Credentials: trusting(t, ca, secure.ClientOptions{}), Largest: -1})
 	r.want(t, "tls", OK, "TLS 1.3")
-	r.want(t, "certificate", OK, "CN=balancer, issued by CN=CA, for localhost, 127.0.0.1, ::1, good for 99 days")
+	r.want(t, "certificate", OK, "CN=balancer, issued by CN=CA, for localhost, 127.0.0.1, ::1, good for 99d")
 	r.want(t, "http2", OK, "from end to end")
 	r.want(t, "proxy", OK, "none that speaks HTTP")
 	if r.Failed() {
@@ -51,14 +51,14 @@ func TestCertificate_ExpiresSoon_Warns(t *testing.T) {
 	b := serveTLS(t, ca, securetest.Leaf{NotAfter: time.Now().Add(29 * 24 * time.Hour)})
 	o := Options{Credentials: trusting(t, ca, secure.ClientOptions{}), Largest: -1}
 	r := b.examine(t, o)
-	if f := r.want(t, "certificate", Warn, "expires in 28 days", "renew it where TLS ends"); f.Values["days_left"] != 28 {
+	if f := r.want(t, "certificate", Warn, "expires in 28d", "renew it where TLS ends"); f.Values["days_left"] != 28 {
 		t.Errorf("figures: %v", f.Values)
 	}
 	if r.Failed() {
 		t.Error("a warning is no failure")
 	}
 	o.ExpiryWarning = 28 * 24 * time.Hour
-	b.examine(t, o).want(t, "certificate", OK, "good for 28 days")
+	b.examine(t, o).want(t, "certificate", OK, "good for 28d")
 }
 
 func TestCertificate_Expired_Fails(t *testing.T) {

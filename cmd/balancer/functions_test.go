@@ -18,8 +18,8 @@ func TestFunctions_File_IsCheckedAndPrinted(t *testing.T) {
 		want       string
 	}{
 		{"50/s", "--print-config", cli.OK, "# flag\n#   functions:\n#     sum: {key-rate: 50/s}\n"},
-		{"50", "--print-config", cli.Usage, "functions.yaml:2: sum: key-rate is"},
-		{"50", "--store=memory:", cli.Usage, "functions.yaml:2: sum: key-rate is"},
+		{"50", "--print-config", cli.Usage, "functions.yaml:2: functions.sum: key-rate is"},
+		{"50", "--store=memory:", cli.Usage, "functions.yaml:2: functions.sum: key-rate is"},
 	} {
 		if err := os.WriteFile(path, []byte("functions:\n  sum: {key-rate: "+c.rate+"}\n"), 0o600); err != nil {
 			t.Fatal(err)

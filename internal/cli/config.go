@@ -191,44 +191,35 @@ func (c *Config) resolve(ctx context.Context, flags *pflag.FlagSet, read func(na
 // applyFile sets the flags that were not given before from a file. It reports whether
 // the file is empty.
 func (c *Config) applyFile(flags *pflag.FlagSet, raw []byte) (empty bool, err error) {
-	path := c.path
-	wrong := func(n *yaml.Node, format string, args ...any) error {
-		return fmt.Errorf("%s:%d: %s", path, n.Line, fmt.Sprintf(format, args...))
-	}
-	top, err := yamlfile.Parse(raw)
+	top, err := yamlfile.Parse(c.path, raw)
 	if errors.Is(err, yamlfile.ErrEmpty) {
 		return true, nil
 	} else if err != nil {
-		return false, fmt.Errorf("%s: %w", path, err)
+		return false, err
 	}
-	if top.Kind == yaml.ScalarNode && top.Tag == "!!null" {
+	if top.IsNull() {
 		return true, nil // nothing but comments
 	}
-	if top.Kind != yaml.MappingNode {
-		return false, wrong(top, "want lines of KEY: VALUE")
-	}
-	return false, c.applyKeys(flags, top, wrong)
+	return false, c.applyKeys(flags, top)
 }
 
-// applyKeys sets the flags named by the keys of top, a mapping. wrong creates an error
-// with the position of a node.
-func (c *Config) applyKeys(flags *pflag.FlagSet, top *yaml.Node, wrong func(n *yaml.Node, format string, args ...any) error) error {
-	first := map[string]int{}
-	for key, value := range yamlfile.Pairs(top) {
-		name := key.Value
-		if line, twice := first[name]; twice {
-			return wrong(key, "%s is given a second time; the first is in line %d", name, line)
-		}
-		first[name] = key.Line
+// applyKeys sets the flags named by the keys of top.
+func (c *Config) applyKeys(flags *pflag.FlagSet, top yamlfile.Node) error {
+	pairs, err := top.Pairs()
+	if err != nil {
+		return err
+	}
+	for _, p := range pairs {
+		key, value, name := p.Key, p.Value, p.Key.Value
 		f := flags.Lookup(name)
 		if f == nil || !inFile(f) {
-			return wrong(key, "there is no key %.64q%s", name, nearest(flags, fmt.Sprintf("%.64s", name)))
+			return key.Errorf("is an unknown key%s", nearest(flags, fmt.Sprintf("%.64s", name)))
 		}
 		values, err := valuesOf(f, value)
 		if err != nil {
-			return wrong(value, "%s %v", name, err)
+			return err
 		}
-		listed := value.Kind == yaml.SequenceNode
+		listed := value.IsList()
 		if c.Source(name) == FromFlag {
 			if same, _ := holds(f, values, listed); !same { // an invalid value differs too
 				c.overrides = append(c.overrides, override{"--" + name, fmt.Sprintf("%s:%d", c.path, key.Line)})
@@ -238,52 +229,44 @@ func (c *Config) applyKeys(flags *pflag.FlagSet, top *yaml.Node, wrong func(n *y
 			continue
 		}
 		if err := setAll(flags, f, values, listed); err != nil {
-			return wrong(value, "%s: %v", name, err)
+			return value.Wrap(err)
 		}
 	}
 	return nil
 }
 
 // valuesOf returns a key's values in the form that the command line would have.
-func valuesOf(f *pflag.Flag, n *yaml.Node) ([]string, error) {
-	scalar := func(n *yaml.Node) (string, error) {
-		if n.Kind != yaml.ScalarNode {
-			return "", errors.New("holds more than single values")
-		}
-		if n.Tag == "!!null" {
-			return "", errors.New("has no value; write '' for an empty one")
-		}
-		return n.Value, nil
+func valuesOf(f *pflag.Flag, n yamlfile.Node) (values []string, err error) {
+	if _, takesPairs := f.Value.(*Pairs); takesPairs {
+		return pairsOf(n)
 	}
-	_, pairs := f.Value.(*Pairs)
-	switch {
-	case n.Kind == yaml.SequenceNode && repeatable(f) && !pairs:
-		values := []string{}
-		for _, item := range n.Content {
-			v, err := scalar(item)
-			if err != nil {
-				return nil, err
-			}
-			values = append(values, v)
-		}
-		return values, nil
-	case n.Kind == yaml.MappingNode && pairs:
-		var values []string
-		for i := 0; i < len(n.Content); i += 2 {
-			v, err := scalar(n.Content[i+1])
-			if err != nil {
-				return nil, err
-			}
-			values = append(values, n.Content[i].Value+"="+v)
-		}
-		return values, nil
-	case pairs:
-		return nil, errors.New("wants lines of KEY: VALUE below it")
-	case n.Kind != yaml.ScalarNode:
-		return nil, errors.New("wants one value")
+	items := []yamlfile.Node{n}
+	if n.IsList() && repeatable(f) {
+		items, _ = n.List() // n is a list
 	}
-	v, err := scalar(n)
-	return []string{v}, err
+	values = make([]string, len(items))
+	for i, item := range items {
+		if values[i], err = item.Scalar(); err != nil {
+			return nil, err
+		}
+	}
+	return values, nil
+}
+
+// pairsOf returns the entries of a mapping as KEY=VALUE.
+func pairsOf(n yamlfile.Node) (values []string, err error) {
+	pairs, err := n.Pairs()
+	if err != nil {
+		return nil, err
+	}
+	for _, p := range pairs {
+		value, err := p.Value.Scalar()
+		if err != nil {
+			return nil, err
+		}
+		values = append(values, p.Key.Value+"="+value)
+	}
+	return values, nil
 }
 
 // setAll sets a flag to the values, which replace its default. Unless they are

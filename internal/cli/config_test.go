@@ -117,23 +117,23 @@ func TestConfig_FileInEnvironment_IsRead(t *testing.T) {
 
 func TestConfig_InvalidFile_SaysWhereAndWhy(t *testing.T) {
 	for file, want := range map[string]string{
-		"grpc: a\nmax-task: 3\n":         "c.yaml:2: there is no key \"max-task\"; is max-tasks meant?",
-		"grpc: a\n\nzebra: 3\n":          "c.yaml:3: there is no key \"zebra\"; the keys are the names of the flags, without dashes in front",
-		"config: other.yaml\n":           "c.yaml:1: there is no key \"config\"",
-		"print-config: true\n":           "c.yaml:1: there is no key \"print-config\"",
-		"--grpc: a\n":                    "c.yaml:1: there is no key \"--grpc\"; is grpc meant?",
+		"grpc: a\nmax-task: 3\n":         "c.yaml:2: max-task is an unknown key; is max-tasks meant?",
+		"grpc: a\n\nzebra: 3\n":          "c.yaml:3: zebra is an unknown key; the keys are the names of the flags, without dashes in front",
+		"config: other.yaml\n":           "c.yaml:1: config is an unknown key",
+		"print-config: true\n":           "c.yaml:1: print-config is an unknown key",
+		"--grpc: a\n":                    "c.yaml:1: --grpc is an unknown key; is grpc meant?",
 		"grpc: a\nmax-tasks: many\n":     "c.yaml:2: max-tasks: \"many\": want a whole number",
 		"drain-timeout: 5\n":             "c.yaml:1: drain-timeout: \"5\": want a duration such as 90s",
-		"grpc: a\ngrpc: b\n":             "c.yaml:2: grpc is given a second time; the first is in line 1",
-		"grpc:\n":                        "c.yaml:1: grpc has no value; write '' for an empty one",
-		"grpc: [a, b]\n":                 "c.yaml:1: grpc wants one value",
-		"label: room\n":                  "c.yaml:1: label wants lines of KEY: VALUE below it",
-		"exec: [[a]]\n":                  "c.yaml:1: exec holds more than single values",
-		"just words\n":                   "c.yaml:1: want lines of KEY: VALUE",
+		"grpc: a\ngrpc: b\n":             "c.yaml:2: grpc is there twice, first at line 1",
+		"grpc:\n":                        "c.yaml:1: grpc has no value; give one, or '' for an empty text",
+		"grpc: [a, b]\n":                 "c.yaml:1: grpc is a list; want one value",
+		"label: room\n":                  "c.yaml:1: label is text; want lines of KEY: VALUE",
+		"exec: [[a]]\n":                  "c.yaml:1: exec[0] is a list; want one value",
+		"just words\n":                   "c.yaml:1: the file is text; want lines of KEY: VALUE",
 		"grpc: a\n---\ngrpc: b\n":        "c.yaml: has more than one YAML document",
 		"grpc: [a\n":                     "c.yaml: line",
 		"log-level: loud\n":              "c.yaml:1: log-level: \"loud\": \"loud\" is not one of debug, info, warn, error",
-		"grpc: a\nlabel: {a: b, a: c}\n": "given",
+		"grpc: a\nlabel: {a: b, a: c}\n": "c.yaml:2: label.a is there twice",
 	} {
 		o, said, code := with(t, file)
 		if code != Usage || !strings.Contains(said, want) || o.ran {

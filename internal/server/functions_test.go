@@ -67,7 +67,7 @@ func TestFunctionsFile_Changes_AreAppliedUnlessInvalid(t *testing.T) {
 		g.wait(t, 1)
 		_ = wantReason(t, admin.New(b.Client).SetFunctionLimits(t.Context(), "f", admin.FunctionLimits{}), codes.FailedPrecondition, "LIMITS_IN_FILE")
 		write("functions: {f: {max-running: two}}")
-		log.WaitFor(t, `the previous limits stay in force.*functions.yaml:1: f: max-running`)
+		log.WaitFor(t, `the previous limits stay in force.*functions.yaml:1: functions.f: max-running`)
 		if !b.hasLimits(admin.FunctionLimits{MaxRunning: 1}) {
 			t.Error("an invalid file has changed the limits")
 		}

@@ -20,11 +20,11 @@ func ReadSchedules(ctx context.Context, path string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	all, err := schedulefile.Parse(text)
-	if err == nil {
-		err = api.CheckScheduleFile(all)
-	}
+	all, err := schedulefile.Parse(path, text)
 	if err != nil {
+		return nil, err
+	}
+	if err := api.CheckScheduleFile(all); err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
 	return text, nil
@@ -52,11 +52,11 @@ func (s *Server) openSchedules(ctx context.Context) (err error) {
 }
 
 func (s *Server) setSchedules(text []byte) error {
-	all, err := schedulefile.Parse(text)
-	if err == nil {
-		err = s.services.SetScheduleFile(all)
-	}
+	all, err := schedulefile.Parse(s.o.Schedules, text)
 	if err != nil {
+		return err
+	}
+	if err := s.services.SetScheduleFile(all); err != nil {
 		return fmt.Errorf("%s: %w", s.o.Schedules, err)
 	}
 	return nil

@@ -5,6 +5,8 @@ import (
 	"strings"
 	"unicode"
 	"unicode/utf8"
+
+	"reparto/internal/host/yamlfile"
 )
 
 // End users. A principal may stand for all subjects of an issuer, so that an app's users
@@ -51,9 +53,9 @@ func (r *rules) endUser(issuer, name string) (Identity, error) {
 }
 
 // everySubject reads {issuer: ..., any: true}.
-func (r *reader) everySubject(p *Principal, issuer string, n node) error {
-	if yes, err := n.yes(); err != nil || !yes {
-		return cmp.Or(err, n.errorf("is false; leave it out, or write true for all subjects"))
+func (r *reader) everySubject(p *Principal, issuer string, n yamlfile.Node) error {
+	if yes, err := n.Bool(); err != nil || !yes {
+		return cmp.Or(err, n.Errorf("is false; leave it out, or write true for all subjects"))
 	}
 	p.endUsers = true
 	r.anySubject[issuer] = p
@@ -61,17 +63,17 @@ func (r *reader) everySubject(p *Principal, issuer string, n node) error {
 }
 
 // checkEndUsers refuses rights that are too dangerous to grant to every account of an issuer.
-func (p *Principal) checkEndUsers(n node, f map[string]node) error {
+func (p *Principal) checkEndUsers(n yamlfile.Node, f map[string]yamlfile.Node) error {
 	for _, key := range []string{"per_subject", "repeat_successes", "change_children"} {
 		if value, given := f[key]; given && !p.endUsers {
-			return value.errorf("has no effect; it is for a principal with subjects: [{issuer: ..., any: true}]")
+			return value.Errorf("has no effect; it is for a principal with subjects: [{issuer: ..., any: true}]")
 		}
 	}
 	if groups, given := f["groups"]; given && p.endUsers {
-		return groups.errorf("can't be combined with any: true; give the groups a principal of their own")
+		return groups.Errorf("can't be combined with any: true; give the groups a principal of their own")
 	}
 	if p.endUsers && (p.administer || p.monitor || p.observe || p.payloads || len(p.work) > 0 || len(p.schedule) > 0) {
-		return n.errorf("stands for all subjects of an issuer, so it may only submit and answer; give its other rights to another principal")
+		return n.Errorf("stands for all subjects of an issuer, so it may only submit and answer; give its other rights to another principal")
 	}
 	return nil
 }

@@ -1,6 +1,7 @@
 package auth
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -8,6 +9,7 @@ import (
 	"time"
 
 	"reparto/internal/host/smallfile"
+	"reparto/internal/host/yamlfile"
 	"reparto/internal/text/textfile"
 )
 
@@ -88,7 +90,10 @@ func read(path string, looked smallfile.Snapshot) (*rules, smallfile.Snapshot, e
 	if err != nil {
 		return nil, r.seen, fmt.Errorf("read the principals: %w", err)
 	}
-	root, err := rootOf(path, text)
+	root, err := yamlfile.Parse(path, []byte(text))
+	if errors.Is(err, yamlfile.ErrEmpty) {
+		return nil, r.seen, fmt.Errorf("%w; give at least one principal", err)
+	}
 	if err != nil {
 		return nil, r.seen, err
 	}
@@ -104,8 +109,8 @@ func (r *reader) text(path string) (string, error) {
 	return c.Text, c.Err()
 }
 
-func (r *reader) file(root node) error {
-	f, err := root.fields("principals", "issuers")
+func (r *reader) file(root yamlfile.Node) error {
+	f, err := root.Fields("principals", "issuers")
 	if err != nil {
 		return err
 	}
@@ -116,19 +121,19 @@ func (r *reader) file(root node) error {
 	}
 	list, ok := f["principals"]
 	if !ok {
-		return root.errorf("has no principals; give at least one")
+		return root.Errorf("has no principals; give at least one")
 	}
 	if err := each(list, r.principal); err != nil {
 		return err
 	}
 	if len(r.byName) == 0 {
-		return list.errorf("is empty; no caller would have any rights")
+		return list.Errorf("is empty; no caller would have any rights")
 	}
 	return r.checkUserNames(list)
 }
 
-func each(list node, do func(node) error) error {
-	values, err := list.list()
+func each(list yamlfile.Node, do func(yamlfile.Node) error) error {
+	values, err := list.List()
 	if err != nil {
 		return err
 	}
@@ -142,8 +147,8 @@ func each(list node, do func(node) error) error {
 
 var principalName = regexp.MustCompile(`^[A-Za-z0-9._@:/-]{1,128}$`)
 
-func (r *reader) principal(n node) error {
-	f, err := n.fields("name", "tokens", "certificates", "subjects", "groups",
+func (r *reader) principal(n yamlfile.Node) error {
+	f, err := n.Fields("name", "tokens", "certificates", "subjects", "groups",
 		"submit", "work", "answer", "schedule", "administer", "monitor", "observe", "payloads", "limits", "per_subject",
 		"repeat_successes", "change_children", "same_users")
 	if err != nil {
@@ -151,37 +156,39 @@ func (r *reader) principal(n node) error {
 	}
 	name, ok := f["name"]
 	if !ok {
-		return n.errorf("has no name")
+		return n.Errorf("has no name")
 	}
 	p := &Principal{}
-	if p.Name, err = name.text(); err != nil {
+	if p.Name, err = name.Text(); err != nil {
 		return err
 	}
 	if !principalName.MatchString(p.Name) {
-		return name.errorf("is %.140q; want 1 to 128 letters, digits and . _ @ : / -", p.Name)
+		return name.Errorf("is %.140q; want 1 to 128 letters, digits and . _ @ : / -", p.Name)
 	}
 	if r.byName[p.Name] != nil {
-		return name.errorf("is %q, as that of another principal is", p.Name)
+		return name.Errorf("is %q, as that of another principal is", p.Name)
 	}
 	r.byName[p.Name] = p
 	readers := []struct {
 		field string
-		read  func(node) error
+		read  func(yamlfile.Node) error
 	}{
-		{"tokens", func(n node) error { return each(n, func(n node) error { return r.token(p, n) }) }},
-		{"certificates", func(n node) error { return each(n, func(n node) error { return r.certificate(p, n) }) }},
-		{"subjects", func(n node) error { return each(n, func(n node) error { return r.subject(p, n) }) }},
-		{"groups", func(n node) error { return each(n, func(n node) error { return r.group(p, n) }) }},
-		{"submit", func(n node) (err error) { p.submit, err = patterns(n); return err }},
-		{"work", func(n node) (err error) { p.work, err = patterns(n); return err }},
-		{"answer", func(n node) (err error) { p.answer, err = patterns(n); return err }},
+		{"tokens", func(n yamlfile.Node) error { return each(n, func(n yamlfile.Node) error { return r.token(p, n) }) }},
+		{"certificates", func(n yamlfile.Node) error {
+			return each(n, func(n yamlfile.Node) error { return r.certificate(p, n) })
+		}},
+		{"subjects", func(n yamlfile.Node) error { return each(n, func(n yamlfile.Node) error { return r.subject(p, n) }) }},
+		{"groups", func(n yamlfile.Node) error { return each(n, func(n yamlfile.Node) error { return r.group(p, n) }) }},
+		{"submit", func(n yamlfile.Node) (err error) { p.submit, err = patterns(n); return err }},
+		{"work", func(n yamlfile.Node) (err error) { p.work, err = patterns(n); return err }},
+		{"answer", func(n yamlfile.Node) (err error) { p.answer, err = patterns(n); return err }},
 		{"schedule", p.readSchedules},
-		{"administer", func(n node) (err error) { p.administer, err = n.yes(); return err }},
-		{"monitor", func(n node) (err error) { p.monitor, err = n.yes(); return err }},
-		{"observe", func(n node) (err error) { p.observe, err = n.yes(); return err }},
-		{"payloads", func(n node) (err error) { p.payloads, err = n.yes(); return err }},
-		{"repeat_successes", func(n node) (err error) { p.repeats, err = n.yes(); return err }},
-		{"change_children", func(n node) (err error) { p.children, err = n.yes(); return err }},
+		{"administer", func(n yamlfile.Node) (err error) { p.administer, err = n.Bool(); return err }},
+		{"monitor", func(n yamlfile.Node) (err error) { p.monitor, err = n.Bool(); return err }},
+		{"observe", func(n yamlfile.Node) (err error) { p.observe, err = n.Bool(); return err }},
+		{"payloads", func(n yamlfile.Node) (err error) { p.payloads, err = n.Bool(); return err }},
+		{"repeat_successes", func(n yamlfile.Node) (err error) { p.repeats, err = n.Bool(); return err }},
+		{"change_children", func(n yamlfile.Node) (err error) { p.children, err = n.Bool(); return err }},
 		{"limits", p.Limits.read},
 		{"per_subject", p.PerSubject.read},
 	}
@@ -200,63 +207,63 @@ func (r *reader) principal(n node) error {
 
 // once reports an error if the key (a token, name or subject) already identifies a
 // principal.
-func (r *reader) once(n node, key any, p *Principal) error {
+func (r *reader) once(n yamlfile.Node, key any, p *Principal) error {
 	if first, ok := r.lines[key]; ok {
-		return n.errorf("is that of %s already; it can be given once", first)
+		return n.Errorf("is that of %s already; it can be given once", first)
 	}
 	r.lines[key] = fmt.Sprintf("%s at line %d", p.Name, n.Line)
 	return nil
 }
 
-func (r *reader) token(p *Principal, n node) error {
+func (r *reader) token(p *Principal, n yamlfile.Node) error {
 	line, t := n, knownToken{principal: p}
-	if n.mapping() {
-		f, err := n.fields("hash", "expires")
+	if n.IsMapping() {
+		f, err := n.Fields("hash", "expires")
 		if err != nil {
 			return err
 		}
 		var ok bool
 		if line, ok = f["hash"]; !ok {
-			return n.errorf("has no hash")
+			return n.Errorf("has no hash")
 		}
 		if when, ok := f["expires"]; ok {
-			if t.expires, err = when.time(); err != nil {
+			if t.expires, err = when.Time(); err != nil {
 				return err
 			}
 		}
 	}
-	text, err := line.text()
+	text, err := line.Text()
 	if err != nil {
 		return err
 	}
 	hash, err := parseHash(text)
 	if err != nil {
-		return line.errorf("is no hash of a token: %w", err)
+		return line.Errorf("is no hash of a token: %w", err)
 	}
 	r.tokens[hash] = t
 	return r.once(line, hash, p)
 }
 
-func (r *reader) certificate(p *Principal, n node) error {
-	text, err := n.text()
+func (r *reader) certificate(p *Principal, n yamlfile.Node) error {
+	text, err := n.Text()
 	if err != nil {
 		return err
 	}
 	name, err := parseSAN(text)
 	if err != nil {
-		return n.errorf("is %.140q: %w", text, err)
+		return n.Errorf("is %.140q: %w", text, err)
 	}
 	r.names[name] = p
 	return r.once(n, name, p)
 }
 
-func (r *reader) subject(p *Principal, n node) error {
+func (r *reader) subject(p *Principal, n yamlfile.Node) error {
 	if len(r.issuers) == 0 {
-		return n.errorf("needs an issuer; the file has none")
+		return n.Errorf("needs an issuer; the file has none")
 	}
 	s, name := subject{}, n
-	if n.mapping() {
-		f, err := n.fields("issuer", "subject", "any")
+	if n.IsMapping() {
+		f, err := n.Fields("issuer", "subject", "any")
 		if err != nil {
 			return err
 		}
@@ -264,19 +271,19 @@ func (r *reader) subject(p *Principal, n node) error {
 		about, given := f["subject"]
 		every, all := f["any"]
 		if name = about; !known || given == all {
-			return n.errorf("needs an issuer, and either a subject or any: true")
+			return n.Errorf("needs an issuer, and either a subject or any: true")
 		}
-		if s.issuer, err = from.text(); err != nil {
+		if s.issuer, err = from.Text(); err != nil {
 			return err
 		}
 		if r.issuers[s.issuer] == nil {
-			return from.errorf("is %.200q, which is not among the issuers of this file", s.issuer)
+			return from.Errorf("is %.200q, which is not among the issuers of this file", s.issuer)
 		}
 		if all {
 			return r.everySubject(p, s.issuer, every)
 		}
 	} else if len(r.issuers) > 1 {
-		return n.errorf("could be of any of the %d issuers; write {issuer: ..., subject: ...}", len(r.issuers))
+		return n.Errorf("could be of any of the %d issuers; write {issuer: ..., subject: ...}", len(r.issuers))
 	}
 	for only := range r.issuers {
 		if s.issuer == "" {
@@ -284,15 +291,15 @@ func (r *reader) subject(p *Principal, n node) error {
 		}
 	}
 	var err error
-	if s.name, err = name.text(); err != nil {
+	if s.name, err = name.Text(); err != nil {
 		return err
 	}
 	r.subjects[s] = p
 	return r.once(name, s, p)
 }
 
-func (r *reader) issuer(n node) error {
-	f, err := n.fields("issuer", "audience", "claim", "groups_claim", "jwks_file", "jwks_url", "jwks_token_file", "jwks_ca_file")
+func (r *reader) issuer(n yamlfile.Node) error {
+	f, err := n.Fields("issuer", "audience", "claim", "groups_claim", "jwks_file", "jwks_url", "jwks_token_file", "jwks_ca_file")
 	if err != nil {
 		return err
 	}
@@ -303,49 +310,49 @@ func (r *reader) issuer(n node) error {
 	}{{"issuer", &i.name}, {"audience", &i.audience}, {"claim", &i.claim}, {"groups_claim", &i.groupsClaim}} {
 		v, ok := f[field.name]
 		if !ok && *field.to == "" {
-			return n.errorf("has no %s", field.name)
+			return n.Errorf("has no %s", field.name)
 		} else if !ok {
 			continue
 		}
-		if *field.to, err = v.text(); err != nil {
+		if *field.to, err = v.Text(); err != nil {
 			return err
 		}
 	}
 	if r.issuers[i.name] != nil {
-		return f["issuer"].errorf("is %.200q, as that of another one is", i.name)
+		return f["issuer"].Errorf("is %.200q, as that of another one is", i.name)
 	}
 	r.issuers[i.name] = i
 	file, ok := f["jwks_file"]
 	where, both := f["jwks_url"]
 	switch {
 	case ok && both, !ok && !both:
-		return n.errorf("needs its keys from jwks_file or from jwks_url, and from one of them alone")
+		return n.Errorf("needs its keys from jwks_file or from jwks_url, and from one of them alone")
 	case ok:
 		if err := r.source("", f); err != nil {
 			return err
 		}
 		return r.keys(i, file)
 	}
-	if i.url, err = where.text(); err != nil {
+	if i.url, err = where.Text(); err != nil {
 		return err
 	}
 	if err := checkKeysURL(i.url); err != nil {
-		return where.errorf("%w", err)
+		return where.Errorf("%w", err)
 	}
 	return r.source(i.url, f)
 }
 
-func (r *reader) keys(i *issuer, n node) error {
-	path, err := n.filePath()
+func (r *reader) keys(i *issuer, n yamlfile.Node) error {
+	path, err := filePath(n)
 	if err != nil {
 		return err
 	}
 	text, err := r.text(path)
 	if err != nil {
-		return n.errorf("can't be read: %w", err)
+		return n.Errorf("can't be read: %w", err)
 	}
 	if i.keys, err = parseKeys([]byte(text), true); err != nil {
-		return n.errorf("names %s, which %w", path, err)
+		return n.Errorf("names %s, which %w", path, err)
 	}
 	return nil
 }

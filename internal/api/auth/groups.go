@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"unicode"
+
+	"reparto/internal/host/yamlfile"
 )
 
 // group gives the rights of a principal to all whose JWT has a value in a claim:
@@ -19,13 +21,13 @@ type group struct {
 }
 
 // group reads an entry of a principal's groups: a name, or {issuer: ..., group: ...}.
-func (r *reader) group(p *Principal, n node) error {
+func (r *reader) group(p *Principal, n yamlfile.Node) error {
 	issuer, name, err := r.groupIssuer(n)
 	if err != nil {
 		return err
 	}
 	g := group{issuer: issuer, principal: p}
-	if g.name, err = name.text(); err != nil {
+	if g.name, err = name.Text(); err != nil {
 		return err
 	}
 	r.groups = append(r.groups, g)
@@ -33,25 +35,25 @@ func (r *reader) group(p *Principal, n node) error {
 }
 
 // groupIssuer returns the issuer of an entry of groups, and the node with the group's name.
-func (r *reader) groupIssuer(n node) (issuer string, name node, _ error) {
-	if !n.mapping() {
+func (r *reader) groupIssuer(n yamlfile.Node) (issuer string, name yamlfile.Node, _ error) {
+	if !n.IsMapping() {
 		if len(r.issuers) != 1 {
-			return "", n, n.errorf("needs one issuer, and the file has %d; write {issuer: ..., group: ...}", len(r.issuers))
+			return "", n, n.Errorf("needs one issuer, and the file has %d; write {issuer: ..., group: ...}", len(r.issuers))
 		}
 		return slices.Collect(maps.Keys(r.issuers))[0], n, nil
 	}
-	f, err := n.fields("issuer", "group")
+	f, err := n.Fields("issuer", "group")
 	if err != nil {
 		return "", n, err
 	}
 	if len(f) != 2 {
-		return "", n, n.errorf("needs an issuer and a group")
+		return "", n, n.Errorf("needs an issuer and a group")
 	}
-	if issuer, err = f["issuer"].text(); err != nil {
+	if issuer, err = f["issuer"].Text(); err != nil {
 		return "", n, err
 	}
 	if r.issuers[issuer] == nil {
-		return "", n, f["issuer"].errorf("is %.200q, which is not among the issuers of this file", issuer)
+		return "", n, f["issuer"].Errorf("is %.200q, which is not among the issuers of this file", issuer)
 	}
 	return issuer, f["group"], nil
 }

@@ -3,6 +3,8 @@ package auth
 import (
 	"regexp"
 	"strings"
+
+	"reparto/internal/host/yamlfile"
 )
 
 // Principal is an identified caller with its permissions and limits. It is immutable.
@@ -42,8 +44,8 @@ type Limits struct {
 	BlobBytes int64
 }
 
-func (l *Limits) read(n node) error {
-	f, err := n.fields("connections", "streams", "tasks_in_flight", "tasks_per_second", "burst", "queued_bytes", "blob_bytes")
+func (l *Limits) read(n yamlfile.Node) error {
+	f, err := n.Fields("connections", "streams", "tasks_in_flight", "tasks_per_second", "burst", "queued_bytes", "blob_bytes")
 	if err != nil {
 		return err
 	}
@@ -51,13 +53,13 @@ func (l *Limits) read(n node) error {
 		var count int64
 		switch name {
 		case "queued_bytes":
-			l.QueuedBytes, err = v.size(1e15)
+			l.QueuedBytes, err = v.Size(1e15)
 		case "blob_bytes":
-			l.BlobBytes, err = v.size(1e15)
+			l.BlobBytes, err = v.Size(1e15)
 		case "tasks_per_second":
-			l.TasksPerSecond, err = v.rate(1e9)
+			l.TasksPerSecond, err = v.Rate(1e9)
 		default:
-			count, err = v.count(1e9)
+			count, err = v.Count(1e9)
 		}
 		if err != nil {
 			return err
@@ -135,15 +137,15 @@ func newPattern(s string) pattern { return strings.Split(s, "*") }
 // characters could match no function.
 var functions = regexp.MustCompile(`^[A-Za-z0-9._/*-]{1,128}$`)
 
-func patterns(n node) ([]pattern, error) {
+func patterns(n yamlfile.Node) ([]pattern, error) {
 	var found []pattern
-	return found, each(n, func(n node) error {
-		text, err := n.text()
+	return found, each(n, func(n yamlfile.Node) error {
+		text, err := n.Text()
 		if err != nil {
 			return err
 		}
 		if !functions.MatchString(text) {
-			return n.errorf("is %.140q, which no function is called; want 1 to 128 letters, digits and . _ / -, and * for any of them", text)
+			return n.Errorf("is %.140q, which no function is called; want 1 to 128 letters, digits and . _ / -, and * for any of them", text)
 		}
 		found = append(found, newPattern(text))
 		return nil

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"reparto/internal/host/location"
+	"reparto/internal/host/yamlfile"
 )
 
 // source is what a fetch needs beside its URL. Kubernetes' API server needs both parts.
@@ -19,52 +20,52 @@ type source struct {
 }
 
 // filePath returns the name of a file, which may be relative to the file that names it.
-func (n node) filePath() (string, error) {
-	path, err := n.text()
+func filePath(n yamlfile.Node) (string, error) {
+	path, err := n.Text()
 	if err != nil {
 		return "", err
 	}
 	if path, err = location.Path(path); err != nil {
-		return "", n.errorf("is no usable path: %w", err)
+		return "", n.Errorf("is no usable path: %w", err)
 	}
 	if !filepath.IsAbs(path) {
-		path = filepath.Join(filepath.Dir(n.file), path)
+		path = filepath.Join(filepath.Dir(n.File), path)
 	}
 	return path, nil
 }
 
 // source reads how the keys of an issuer are fetched from url, which is empty if they are in a
 // file. f has the issuer's fields.
-func (r *reader) source(url string, f map[string]node) (err error) {
+func (r *reader) source(url string, f map[string]yamlfile.Node) (err error) {
 	var s source
 	if n, ok := f["jwks_token_file"]; ok {
 		if url == "" {
-			return n.errorf("needs jwks_url")
+			return n.Errorf("needs jwks_url")
 		}
-		if s.tokenFile, err = n.filePath(); err != nil {
+		if s.tokenFile, err = filePath(n); err != nil {
 			return err
 		}
 		if _, err := readFile(s.tokenFile); err != nil { // not r.text: a new token changes no rule
-			return n.errorf("can't be read: %w", err)
+			return n.Errorf("can't be read: %w", err)
 		}
 	}
 	if n, ok := f["jwks_ca_file"]; ok {
 		if !strings.HasPrefix(strings.ToLower(url), "https:") {
-			return n.errorf("needs a jwks_url with https")
+			return n.Errorf("needs a jwks_url with https")
 		}
-		path, err := n.filePath()
+		path, err := filePath(n)
 		if err != nil {
 			return err
 		}
 		if s.roots, err = r.text(path); err != nil {
-			return n.errorf("can't be read: %w", err)
+			return n.Errorf("can't be read: %w", err)
 		}
 		if !x509.NewCertPool().AppendCertsFromPEM([]byte(s.roots)) {
-			return n.errorf("names %s, which has no certificate in PEM", path)
+			return n.Errorf("names %s, which has no certificate in PEM", path)
 		}
 	}
 	if other, ok := r.sources[url]; ok && other != s {
-		return f["jwks_url"].errorf("is that of another issuer; give both the same jwks_token_file and jwks_ca_file")
+		return f["jwks_url"].Errorf("is that of another issuer; give both the same jwks_token_file and jwks_ca_file")
 	}
 	r.sources[url] = s
 	return nil

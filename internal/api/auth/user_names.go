@@ -4,6 +4,8 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"reparto/internal/host/yamlfile"
 )
 
 // User names. End users and members of groups are named PRINCIPAL/SUBJECT, without their issuer. An end user owns its
@@ -26,16 +28,16 @@ func (r *rules) userIssuers(p *Principal) []string {
 }
 
 // checkUserIssuers refuses a principal with the users of several issuers, unless it has same_users. f has its fields.
-func (r *reader) checkUserIssuers(p *Principal, f map[string]node) (err error) {
+func (r *reader) checkUserIssuers(p *Principal, f map[string]yamlfile.Node) (err error) {
 	same := false
 	if n, given := f["same_users"]; given {
-		if same, err = n.yes(); err != nil {
+		if same, err = n.Bool(); err != nil {
 			return err
 		}
 	}
 	issuers := r.userIssuers(p)
 	if len(issuers) < 2 && same {
-		return f["same_users"].errorf("has no effect; it is for a principal with the end users or groups of several issuers")
+		return f["same_users"].Errorf("has no effect; it is for a principal with the end users or groups of several issuers")
 	}
 	if len(issuers) < 2 || same {
 		return nil
@@ -44,12 +46,12 @@ func (r *reader) checkUserIssuers(p *Principal, f map[string]node) (err error) {
 	if p.endUsers {
 		field, danger = "subjects", "could read and cancel each other's tasks"
 	}
-	return f[field].errorf("has the users of the issuers %.200q, so two people with equal subjects %s; give each issuer "+
+	return f[field].Errorf("has the users of the issuers %.200q, so two people with equal subjects %s; give each issuer "+
 		"its own principal, or add same_users: true to %q if equal subjects are the same person", issuers, danger, p.Name)
 }
 
 // checkUserNames refuses principal names that could collide with those of users.
-func (r *reader) checkUserNames(list node) error {
+func (r *reader) checkUserNames(list yamlfile.Node) error {
 	withUsers := map[*Principal]string{}
 	for _, g := range r.groups {
 		withUsers[g.principal] = "a member"
@@ -60,7 +62,7 @@ func (r *reader) checkUserNames(list node) error {
 	for p, user := range withUsers {
 		for name := range r.byName {
 			if strings.HasPrefix(name, p.UserPrefix()) {
-				return list.errorf("has the name %q, which is like that of %s of %q; rename one of them", name, user, p.Name)
+				return list.Errorf("has the name %q, which is like that of %s of %q; rename one of them", name, user, p.Name)
 			}
 		}
 	}

@@ -3,15 +3,11 @@ package limitform
 import (
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
-	"go.yaml.in/yaml/v3"
-
 	"reparto/internal/core/task"
 	"reparto/internal/host/yamlfile"
-	"reparto/internal/text/parse"
 )
 
 // ParseFile returns the valid limits in a YAML file, by function:
@@ -24,108 +20,103 @@ import (
 // An empty file is an error, because it may be about to be written. Errors begin with path. shared says that
 // balancers can share the store.
 func ParseFile(path string, text []byte, shared bool) (map[string]task.FunctionLimits, error) {
-	top, err := yamlfile.Parse(text)
-	if err != nil && !errors.Is(err, yamlfile.ErrEmpty) {
-		return nil, fmt.Errorf("%s: %w", path, err)
+	top, err := yamlfile.Parse(path, text)
+	if errors.Is(err, yamlfile.ErrEmpty) {
+		return nil, fmt.Errorf("%w; write functions: {} for none", err)
+	} else if err != nil {
+		return nil, err
 	}
-	if err != nil || top.Kind != yaml.MappingNode || len(top.Content) != 2 || top.Content[0].Value != "functions" || top.Content[1].Kind != yaml.MappingNode {
-		return nil, fmt.Errorf("%s: want only the key functions, with an entry for each function below it; write functions: {} for none", path)
-	}
-	entries, err := byKey(top.Content[1])
+	fields, err := top.Fields("functions")
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", path, err)
+		return nil, err
+	}
+	if len(fields) == 0 {
+		return nil, top.Errorf("has no field functions; write functions: {} for none")
+	}
+	entries, err := fields["functions"].Pairs()
+	if err != nil {
+		return nil, err
 	}
 	all := map[string]task.FunctionLimits{}
-	for _, name := range slices.Sorted(maps.Keys(entries)) {
-		l, line, err := parseEntry(entries[name], shared)
-		if err == nil {
-			err = Check(name, &l)
-		}
+	for _, entry := range entries {
+		name := entry.Key.Value
+		l, err := parseEntry(entry.Value, shared)
 		if err != nil {
-			return nil, fmt.Errorf("%s:%d: %.128s: %w", path, line, name, err)
+			return nil, err
+		}
+		if err := Check(name, &l); err != nil {
+			return nil, entry.Value.Wrap(err)
 		}
 		all[name] = l
 	}
 	return all, nil
 }
 
-// byKey returns the values of a mapping. A missing value counts as an empty mapping.
-func byKey(n *yaml.Node) (map[string]*yaml.Node, error) {
-	if n.Kind != yaml.MappingNode && n.ShortTag() != "!!null" {
-		return nil, errors.New("want lines of KEY: VALUE")
-	}
-	values := map[string]*yaml.Node{}
-	for key, value := range yamlfile.Pairs(n) {
-		if values[key.Value] != nil {
-			return nil, fmt.Errorf("line %d: the key %.64q is already defined", key.Line, key.Value)
-		}
-		values[key.Value] = value
-	}
-	return values, nil
-}
-
-// parseEntry returns the limits of one function, and the line that an error refers to.
-func parseEntry(entry *yaml.Node, shared bool) (l task.FunctionLimits, line int, err error) {
-	values, err := byKey(entry)
-	if err != nil {
-		return l, entry.Line, err
-	}
-	for _, key := range slices.Sorted(maps.Keys(values)) { // the API and the file of schedules have underscores
-		if name := strings.ReplaceAll(key, "_", "-"); name != key {
-			if _, twice := values[name]; twice {
-				return l, values[key].Line, fmt.Errorf("%.64q is given twice", name)
-			}
-			values[name] = values[key]
-			delete(values, key)
-		}
+// parseEntry returns the limits of one function.
+func parseEntry(entry yamlfile.Node, shared bool) (l task.FunctionLimits, err error) {
+	if entry.IsNull() {
+		return l, nil
 	}
 	var names []string
-	_, hasScope := values["scope"]
 	for _, f := range Fields {
-		value, given := values[f.Key()]
 		if f.Under == "" {
 			names = append(names, f.Name)
 		}
-		if !given || !f.Lines && value.Kind == yaml.MappingNode && takesPatterns(f.Name) {
+	}
+	values, err := entry.Fields(names...)
+	if err != nil {
+		return l, err
+	}
+	_, hasScope := values["scope"]
+	for _, f := range Fields {
+		value, given := values[f.Key()]
+		if !given || !f.Lines && value.IsMapping() && takesPatterns(f.Name) {
 			continue // the field with the patterns follows
 		}
 		delete(values, f.Key())
 		text, err := textOf(&f, value)
-		if err == nil {
-			err = f.Set(&l, text)
-		}
 		if err != nil {
-			return l, value.Line, err
+			return l, err
 		}
-	}
-	if unknown := slices.Sorted(maps.Keys(values)); len(unknown) > 0 {
-		return l, values[unknown[0]].Line, fmt.Errorf("there is no key %.64q; the keys are %s%s", unknown[0], strings.Join(names, ", "), parse.Suggestion(unknown[0], names))
+		if err := f.Set(&l, text); err != nil {
+			entry.Node = value.Node // the line of the value; the error names the field itself
+			return l, entry.Wrap(err)
+		}
 	}
 	if err = l.Check(); err == nil && hasScope {
 		err = CheckGivenScope(&l)
 	} else if err == nil && shared {
 		err = CheckMissingScope(&l)
 	}
-	return l, entry.Line, err
+	if err != nil {
+		return l, entry.Wrap(err)
+	}
+	return l, nil
 }
 
 // textOf returns a value in the form that Field.Set reads.
-func textOf(f *Field, value *yaml.Node) (text string, err error) {
+func textOf(f *Field, value yamlfile.Node) (string, error) {
 	if !f.Lines {
-		if text, _ = yamlfile.Text(value); text == "" {
-			return "", fmt.Errorf("%s wants one value", f.Name)
+		text, err := value.Scalar()
+		if value.IsNull() || err == nil && text == "" {
+			return "", value.Errorf("has no value; give one, or leave the key out")
 		}
-		return text, nil
+		return text, err
 	}
-	values, err := byKey(value)
+	if value.IsNull() {
+		return "", nil
+	}
+	pairs, err := value.Pairs()
 	if err != nil {
-		return "", fmt.Errorf("%s wants lines of PATTERN: VALUE below it, each pattern once", f.Key())
+		return "", err
 	}
+	slices.SortFunc(pairs, func(a, b yamlfile.Pair) int { return strings.Compare(a.Key.Value, b.Key.Value) })
 	var lines []string
-	for _, pattern := range slices.Sorted(maps.Keys(values)) {
-		text, _ := yamlfile.Text(values[pattern]) // Field.Set refuses an empty one
+	for _, p := range pairs {
+		pattern := p.Key.Value
+		text, _ := p.Value.Scalar() // Field.Set refuses an empty one
 		if strings.ContainsAny(pattern+text, "\r\n") {
-			return "", fmt.Errorf("%s has a line break in the entry %.64q", f.Key(), pattern)
+			return "", value.Errorf("has a line break in the entry %.64q", pattern)
 		}
 		lines = append(lines, pattern+"="+text)
 	}

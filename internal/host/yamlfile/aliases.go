@@ -72,7 +72,7 @@ func (e *expansion) count(at *yaml.Node, s size) error {
 // several mappings, the first takes precedence.
 func (e *expansion) merge(n *yaml.Node) error {
 	var own, sources []*yaml.Node
-	for key, value := range Pairs(n) {
+	for key, value := range pairs(n) {
 		switch merges := key.ShortTag() == "!!merge"; {
 		case merges && value.Kind == yaml.MappingNode:
 			sources = append(sources, value)
@@ -87,14 +87,14 @@ func (e *expansion) merge(n *yaml.Node) error {
 		return nil
 	}
 	given := map[string]bool{}
-	for key := range Pairs(n) {
+	for key := range pairs(n) {
 		given[key.Value] = true
 	}
 	for _, source := range sources {
 		if err := e.count(n, size{values: len(source.Content) / 2}); err != nil { // merges nest without aliases too
 			return err
 		}
-		for key, value := range Pairs(source) {
+		for key, value := range pairs(source) {
 			if !given[key.Value] {
 				given[key.Value], n.Content = true, append(n.Content, key, value)
 			}

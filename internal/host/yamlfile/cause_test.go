@@ -13,7 +13,7 @@ func TestParse_DamagedByAnEditor_NamesTheCause(t *testing.T) {
 		"a: 1\nstore: \"file:C:\\data\"\n": "line 2 has a Windows path",
 		"a: 1\n\nnote: caf\xe9 noir\n":     "line 3 is not UTF-8",
 	} {
-		if _, err := Parse([]byte(text)); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := Parse("f.yaml", []byte(text)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: %v; want %q", text, err, want)
 		}
 	}

@@ -1,11 +1,13 @@
-// Package yamlfile parses the YAML files of all programs. It returns a tree without aliases
+// Package yamlfile reads the YAML files of all programs. It returns a tree without aliases
 // and merge keys, and refuses a file whose aliases expand beyond a limit, so that callers can
 // walk the tree without limits of their own.
 //
-//	top, err := yamlfile.Parse(text)
-//	for key, value := range yamlfile.Pairs(top) { … }
+//	top, err := yamlfile.Parse("c.yaml", text)
+//	fields, err := top.Fields("name", "tokens")
+//	name, err := fields["name"].Text() // c.yaml:3: name is a list; want text
 //
-// Don't call Decode on a node that may be a mapping: it compares each key with every other.
+// Each error begins with the name of the file. Don't call Decode on a node that may be a mapping: it compares each key
+// with every other.
 package yamlfile
 
 import (
@@ -19,12 +21,20 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// ErrEmpty is the error for a file that has only comments and white space.
+// ErrEmpty is in the error for a file that has only comments and white space.
 var ErrEmpty = errors.New("is empty")
 
 // Parse returns the top node of a file's only document. A node that aliases refer to occurs
-// several times in the tree, so nodes must not be modified. Errors read well after "FILE: ".
-func Parse(text []byte) (*yaml.Node, error) {
+// several times in the tree, so nodes must not be modified.
+func Parse(file string, text []byte) (Node, error) {
+	top, err := decode(text)
+	if err != nil {
+		return Node{}, fmt.Errorf("%s: %w", file, err)
+	}
+	return Node{Node: top, File: file}, nil
+}
+
+func decode(text []byte) (*yaml.Node, error) {
 	var doc yaml.Node
 	decoder := yaml.NewDecoder(bytes.NewReader(text))
 	if err := decoder.Decode(&doc); errors.Is(err, io.EOF) {
@@ -42,13 +52,13 @@ func Parse(text []byte) (*yaml.Node, error) {
 	return doc.Content[0], nil
 }
 
-// SyntaxError is the error for a file that is not YAML.
+// SyntaxError is in the error for a file that is not YAML.
 type SyntaxError struct{ message string }
 
 func (e *SyntaxError) Error() string { return e.message }
 
-// Pairs returns the keys and values of a mapping, in the order of the file.
-func Pairs(mapping *yaml.Node) iter.Seq2[*yaml.Node, *yaml.Node] {
+// pairs returns the keys and values of a mapping, in the order of the file.
+func pairs(mapping *yaml.Node) iter.Seq2[*yaml.Node, *yaml.Node] {
 	return func(yield func(key, value *yaml.Node) bool) {
 		for i := 0; i+1 < len(mapping.Content); i += 2 {
 			if !yield(mapping.Content[i], mapping.Content[i+1]) {
@@ -56,11 +66,4 @@ func Pairs(mapping *yaml.Node) iter.Seq2[*yaml.Node, *yaml.Node] {
 			}
 		}
 	}
-}
-
-// Text returns a single value as it is written, or its bytes if it is !!binary. ok is false
-// for a list, a mapping and a missing value.
-func Text(n *yaml.Node) (text string, ok bool) {
-	ok = n.Kind == yaml.ScalarNode && n.ShortTag() != "!!null" && n.Decode(&text) == nil
-	return text, ok
 }

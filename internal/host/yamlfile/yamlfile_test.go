@@ -29,7 +29,7 @@ func TestParse_AliasesAndMergeKeys_AreReplaced(t *testing.T) {
 		"[&a {x: 1}, &b {x: 2, y: 2}, {<<: [*a, *b]}]": "((x,1),(x,2,y,2),(x,1,y,2))",
 		"{<<: text, '<<': {x: 1}}":                     "(<<,text,<<,(x,1))",
 	} {
-		if top, err := Parse([]byte(text)); err != nil || flat(top) != want {
+		if top, err := Parse("f.yaml", []byte(text)); err != nil || flat(top.Node) != want {
 			t.Errorf("%s: %v, want %s", text, err, want)
 		}
 	}
@@ -59,7 +59,7 @@ func TestParse_Invalid_IsRefusedBriefly(t *testing.T) {
 		"long text":      {"[&a " + long + strings.Repeat(", *a", 1000) + "]", "use fewer aliases"},
 		"nested merges":  {strings.Repeat("{<<: ", 1100) + keys(1000) + strings.Repeat("}", 1100), "use fewer aliases"},
 	} {
-		if _, err := Parse([]byte(c.text)); err == nil || !strings.Contains(err.Error(), c.want) || len(err.Error()) > 300 {
+		if _, err := Parse("f.yaml", []byte(c.text)); err == nil || !strings.Contains(err.Error(), c.want) || len(err.Error()) > 300 {
 			t.Errorf("%s: %.400v, want %q", name, err, c.want)
 		}
 	}
@@ -67,7 +67,7 @@ func TestParse_Invalid_IsRefusedBriefly(t *testing.T) {
 
 func TestParse_LargestUsefulAliases_AreAccepted(t *testing.T) {
 	task := "&a {payload: " + strings.Repeat("x", 64<<10) + ", metadata: " + keys(96) + "}"
-	if _, err := Parse([]byte("[" + task + strings.Repeat(", *a", 1000) + "]")); err != nil {
+	if _, err := Parse("f.yaml", []byte("["+task+strings.Repeat(", *a", 1000)+"]")); err != nil {
 		t.Error(err)
 	}
 }

@@ -15,7 +15,6 @@ import (
 	"slices"
 	"strings"
 
-	"go.yaml.in/yaml/v3"
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -27,71 +26,55 @@ import (
 )
 
 // Parse returns the schedules of a file. It checks keys and types; api.CheckScheduleFile checks
-// the values. An empty file is an error, because it may be about to be written.
-func Parse(text []byte) (all []*pb.Schedule, err error) {
-	top, err := yamlfile.Parse(text)
+// the values. An empty file is an error, because it may be about to be written. Errors begin with path.
+func Parse(path string, text []byte) (all []*pb.Schedule, err error) {
+	top, err := yamlfile.Parse(path, text)
 	if errors.Is(err, yamlfile.ErrEmpty) {
-		return nil, errors.New("it is empty; write schedules: {} for none")
+		return nil, fmt.Errorf("%w; write schedules: {} for none", err)
 	} else if errors.As(err, new(*yamlfile.SyntaxError)) && unquoted.Match(text) {
 		return nil, fmt.Errorf("%w; put an expression in quotes if it begins with * or @", err)
 	} else if err != nil {
 		return nil, err
 	}
-	err = eachPair(top, func(key, value *yaml.Node) error {
-		if key.Value != "schedules" {
-			return errorAt(key, "unknown key %.40q; the file begins with schedules:", key.Value)
+	fields, err := top.Fields("schedules")
+	if err != nil || len(fields) == 0 {
+		return nil, err
+	}
+	entries, err := fields["schedules"].Pairs()
+	if err != nil {
+		return nil, err
+	}
+	for _, entry := range entries {
+		s := &pb.Schedule{ScheduleId: entry.Key.Value}
+		if err := readSchedule(s, entry.Value); err != nil {
+			return nil, err
 		}
-		return eachPair(value, func(id, entry *yaml.Node) error {
-			s := &pb.Schedule{ScheduleId: id.Value}
-			all = append(all, s)
-			return readSchedule(s, entry)
-		})
-	})
-	return all, err
+		all = append(all, s)
+	}
+	return all, nil
 }
 
 // unquoted matches a cron expression that YAML does not read as text.
 var unquoted = regexp.MustCompile(`(cron:|-)\s+\[?(@|\*[ /])`)
-
-func errorAt(n *yaml.Node, format string, args ...any) error {
-	return fmt.Errorf("line %d: %s", n.Line, fmt.Sprintf(format, args...))
-}
-
-func eachPair(n *yaml.Node, do func(key, value *yaml.Node) error) error {
-	if n.Kind != yaml.MappingNode {
-		return errorAt(n, "want lines of KEY: VALUE, or {} for none")
-	}
-	lines := map[string]int{}
-	for key, value := range yamlfile.Pairs(n) {
-		if first, twice := lines[key.Value]; twice {
-			return errorAt(key, "%.100q is given a second time; the first is in line %d", key.Value, first)
-		}
-		lines[key.Value] = key.Line
-		if err := do(key, value); err != nil {
-			return err
-		}
-	}
-	return nil
-}
 
 // notInFile are the fields that the balancer sets, and those that a schedule's task can't have.
 var notInFile = strings.Fields(`schedule_id next_times last_runs version from_file waiting_runs failures paused_by_failures problem
 	content_withheld task_id fresh_id run_at delay expire_time payload_ref age`)
 
 // readSchedule reads an entry. from_start is its only key that is no field.
-func readSchedule(s *pb.Schedule, entry *yaml.Node) error {
+func readSchedule(s *pb.Schedule, entry yamlfile.Node) error {
 	fromStart := false
 	if err := readMessage(s.ProtoReflect(), entry, map[string]*bool{"from_start": &fromStart}); err != nil || !fromStart {
 		return err
 	}
 	if err := convert.FromStart(s); err != nil {
-		return errorAt(entry, "from_start: %v", err)
+		return entry.Wrap(fmt.Errorf("from_start: %w", err))
 	}
 	return nil
 }
 
 // readMessage reads the fields of m, and further keys into options.
-func readMessage(m protoreflect.Message, n *yaml.Node, options map[string]*bool) error {
+func readMessage(m protoreflect.Message, n yamlfile.Node, options map[string]*bool) error {
 	fields := m.Descriptor().Fields()
 	var known []string
 	for i := range fields.Len() {
@@ -100,47 +83,60 @@ func readMessage(m protoreflect.Message, n *yaml.Node, options map[string]*bool)
 		}
 	}
 	known = slices.AppendSeq(known, maps.Keys(options))
-	given := map[string]bool{}
-	return eachPair(n, func(key, value *yaml.Node) error {
-		name := strings.ReplaceAll(key.Value, "-", "_") // the balancer's other files have hyphens
-		if given[name] {
-			return errorAt(key, "%q is given a second time", name)
+	given, err := n.Fields(known...)
+	if err != nil {
+		return err
+	}
+	for _, name := range known {
+		value, isGiven := given[name]
+		if !isGiven {
+			continue
 		}
-		given[name] = true
-		if !slices.Contains(known, name) {
-			return errorAt(key, "unknown key %.40q; known are %s%s", key.Value, strings.Join(known, ", "), parse.Suggestion(name, known))
+		if option := options[name]; option != nil {
+			*option, err = value.Bool()
+		} else {
+			err = readField(m, fields.ByName(protoreflect.Name(name)), value)
 		}
-		switch f := fields.ByName(protoreflect.Name(name)); {
-		case f == nil:
-			return readOption(name, value, options[name])
-		case f.IsMap():
-			return eachPair(value, func(key, value *yaml.Node) error {
-				return readValue(f.MapValue(), value, func(v protoreflect.Value) { m.Mutable(f).Map().Set(protoreflect.ValueOf(key.Value).MapKey(), v) })
-			})
-		case f.IsList():
-			return readList(f, value, m.Mutable(f).List())
-		case f.Message() != nil && f.Message().FullName().Parent() != "google.protobuf":
-			return readMessage(m.Mutable(f).Message(), value, nil)
-		default:
-			return readValue(f, value, func(v protoreflect.Value) { m.Set(f, v) })
+		if err != nil {
+			return err
 		}
-	})
+	}
+	return nil
 }
 
-func readOption(name string, n *yaml.Node, to *bool) (err error) {
-	text, _ := yamlfile.Text(n)
-	if *to, err = parse.Bool(text); err != nil {
-		return errorAt(n, "%s is %.40q; give true or false", name, text)
+func readField(m protoreflect.Message, f protoreflect.FieldDescriptor, n yamlfile.Node) error {
+	switch {
+	case f.IsMap():
+		return readMap(f, n, m.Mutable(f).Map())
+	case f.IsList():
+		return readList(f, n, m.Mutable(f).List())
+	case f.Message() != nil && f.Message().FullName().Parent() != "google.protobuf":
+		return readMessage(m.Mutable(f).Message(), n, nil)
+	}
+	return readValue(f, n, func(v protoreflect.Value) { m.Set(f, v) })
+}
+
+func readMap(f protoreflect.FieldDescriptor, n yamlfile.Node, to protoreflect.Map) error {
+	pairs, err := n.Pairs()
+	if err != nil {
+		return err
+	}
+	for _, p := range pairs {
+		key := protoreflect.ValueOf(p.Key.Value).MapKey()
+		if err := readValue(f.MapValue(), p.Value, func(v protoreflect.Value) { to.Set(key, v) }); err != nil {
+			return err
+		}
 	}
 	return nil
 }
 
 // readList reads a list, or a single value.
-func readList(f protoreflect.FieldDescriptor, n *yaml.Node, to protoreflect.List) error {
-	if n.Kind != yaml.SequenceNode {
+func readList(f protoreflect.FieldDescriptor, n yamlfile.Node, to protoreflect.List) error {
+	if !n.IsList() {
 		return readValue(f, n, to.Append)
 	}
-	for _, item := range n.Content {
+	items, _ := n.List() // n is a list
+	for _, item := range items {
 		if err := readValue(f, item, to.Append); err != nil {
 			return err
 		}
@@ -148,14 +144,14 @@ func readList(f protoreflect.FieldDescriptor, n *yaml.Node, to protoreflect.List
 	return nil
 }
 
-func readValue(f protoreflect.FieldDescriptor, n *yaml.Node, set func(protoreflect.Value)) error {
-	text, ok := yamlfile.Text(n)
-	if !ok {
-		return errorAt(n, "%s needs a single value; put text in quotes", f.Name())
+func readValue(f protoreflect.FieldDescriptor, n yamlfile.Node, set func(protoreflect.Value)) error {
+	text, err := n.Scalar()
+	if err != nil {
+		return err
 	}
 	v, want, ok := parseValue(f, text)
 	if !ok {
-		return errorAt(n, "%s is %.40q; give %s", f.Name(), text, want)
+		return n.Errorf("is %.40q; give %s", text, want)
 	}
 	set(protoreflect.ValueOf(v))
 	return nil

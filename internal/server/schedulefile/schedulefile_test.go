@@ -30,7 +30,7 @@ func TestParse_EachKindOfValue_IsConverted(t *testing.T) {
 		task {function: "f" payload: "\xff\x00" priority: 2 metadata {key: "n" value: "007"} backoff {jitter: 0.5}}`), want); err != nil {
 		t.Fatal(err)
 	}
-	if all, err := Parse([]byte(example)); err != nil || len(all) != 2 || !proto.Equal(all[1], want) {
+	if all, err := Parse("s.yaml", []byte(example)); err != nil || len(all) != 2 || !proto.Equal(all[1], want) {
 		t.Error(all, err)
 	}
 }
@@ -41,17 +41,17 @@ func TestParse_Invalid_SaysWhereAndWhy(t *testing.T) {
 		"schedules:":                                     "{} for none",
 		"schedules:\n a:\n  cron: */5 * * * *":           "in quotes",
 		"schedules:\n a:\n  cron: @daily":                "in quotes",
-		"schedules: {a: {catch_up: all, catch-up: all}}": "second time",
-		"a: {}":                                     "begins with schedules",
+		"schedules: {a: {catch_up: all, catch-up: all}}": "is there twice",
+		"a: {}":                                     "known are schedules",
 		"{}\n---\n{}":                               "one YAML document",
-		"schedules:\n a: {}\n a: {}":                `line 3: "a" is given a second time`,
+		"schedules:\n a: {}\n a: {}":                "s.yaml:3: schedules.a is there twice",
 		"schedules: {a: {zone: UTC}}":               "time_zone",
-		"schedules: {a: {version: 1}}":              "unknown key",
+		"schedules: {a: {version: 1}}":              "unknown field",
 		"schedules: {a: {every: 5}}":                "a duration",
 		"schedules: {a: {overlap: no}}":             "skip, queue-one",
 		"schedules: {a: {task: {payload: {x: 1}}}}": "in quotes",
 	} {
-		if _, err := Parse([]byte(text)); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := Parse("s.yaml", []byte(text)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: %v, want %q", text, err, want)
 		}
 	}
@@ -60,11 +60,11 @@ func TestParse_Invalid_SaysWhereAndWhy(t *testing.T) {
 func FuzzParse(f *testing.F) {
 	f.Add([]byte(example))
 	f.Add([]byte("schedules: &a {task: *a, cron: *a}"))
-	f.Fuzz(func(_ *testing.T, text []byte) { _, _ = Parse(text) }) // must neither panic nor hang
+	f.Fuzz(func(_ *testing.T, text []byte) { _, _ = Parse("s.yaml", text) }) // must neither panic nor hang
 }
 
 func TestParse_FromStart_SetsTheOffset(t *testing.T) {
-	all, err := Parse([]byte("schedules: {a: {from-start: true, every: 1h, start_time: 2100-01-04T09:30:00Z}}"))
+	all, err := Parse("s.yaml", []byte("schedules: {a: {from-start: true, every: 1h, start_time: 2100-01-04T09:30:00Z}}"))
 	if err != nil || all[0].GetOffset().GetSeconds() != 1800 {
 		t.Error(all, err)
 	}
@@ -73,9 +73,9 @@ func TestParse_FromStart_SetsTheOffset(t *testing.T) {
 		"from_start: true, cron: '@daily', start_time: 2100-01-04":        "needs every",
 		"from_start: true, every: 1h, offset: 1m, start_time: 2100-01-04": "give one of them",
 		"from_start: soon":         "true or false",
-		"task: {from_start: true}": "unknown key",
+		"task: {from_start: true}": "unknown field",
 	} {
-		if _, err := Parse([]byte("schedules: {a: {" + entry + "}}")); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := Parse("s.yaml", []byte("schedules: {a: {"+entry+"}}")); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, want %q", entry, err, want)
 		}
 	}

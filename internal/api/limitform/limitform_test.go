@@ -70,14 +70,14 @@ func weights(n int) string {
 func TestParseFile_ValuesAtTheirBounds(t *testing.T) {
 	for entry, problem := range map[string]string{
 		"max-running: 1000000": "", "max-running: 1000001": "max_running is 1000001", "key-max-running: -1": "key_max_running is -1",
-		"max-running: many": "give a whole number", "max-running: ": "wants one value", "rate: [1]": "wants one value",
+		"max-running: many": "give a whole number", "max-running: ": "has no value", "rate: [1]": "want one value",
 		"rate: 1000000/ms": "", "rate: 1000001/s": "count of rate", "rate: 1/999us": "period of rate", "key-rate: 1/25h": "period of key_rate",
 		"rate: 50": "such as 50/s", "rate: 0/s": "or 0 for no limit", "rate: 0": "", "burst: 5": "give the rate too",
 		"burst: 365, rate: 1/24h": "", "burst: 366, rate: 1/24h": "at most 365", "burst: 1000001, rate: 1/s": "burst of rate",
 		weights(100): "", weights(101): "101 entries", "key-weight: {a: 1001}": "give 1 to 1000", "key-weight: {a: 0}": "give 1 to 1000",
-		"key-weight: {'*a': 1}": "followed by *", "key-weight: {a: 1, a: 2}": "each pattern once", "key-weight: {a: b}": "whole number",
-		"on-limit: drop": "one of wait, refuse, keep-latest", "keyrate: 1/s": `no key "keyrate"`, "rate: 1/s, rate: 2/s": "already defined",
-		"key_rate: 1/s, key-rate: 2/s":       "given twice",
+		"key-weight: {'*a': 1}": "followed by *", "key-weight: {a: 1, a: 2}": "is there twice", "key-weight: {a: b}": "whole number",
+		"on-limit: drop": "one of wait, refuse, keep-latest", "keyrate: 1/s": `unknown field "keyrate"`, "rate: 1/s, rate: 2/s": "is there twice",
+		"key_rate: 1/s, key-rate: 2/s":       "is there twice",
 		"scope: balancer, key-order: strict": "leave the scope out", "scope: balancer": "",
 		"scope: world": "one of balancer, cluster", "key-order: fifo": "one of none, strict", "key-debounce: 10": "such as 10s",
 		"key-debounce-max: 1m": "give key_debounce too", "key-debounce: 2s, key-debounce-max: 1s": "2s to 240h", "key-debounce: 2s, key-debounce-max: 1h": "",
@@ -89,10 +89,10 @@ func TestParseFile_ValuesAtTheirBounds(t *testing.T) {
 		"key-debounce: 1s, on-limit: keep-latest": "by itself", "scope: cluster, on-limit: keep-latest": "",
 		"key-max-running: {a: -1}": `for "a" is -1`, "key-max-running: {a: }": "whole number", "key-max-running: {'a*b': 1}": "followed by *",
 		"key-rate: {a: 5}": "a pattern and a rate", "key-rate: {a: 1/25h}": `key_rate for "a"`, "key-burst: {a: 5}": "that pattern too",
-		`key-rate: {"a=1/s\nb": 1/s}`: "line break", "rate: {a: 1/s}": "wants one value", "key-rate-for: {a: 1/s}": "no key",
+		`key-rate: {"a=1/s\nb": 1/s}`: "line break", "rate: {a: 1/s}": "want one value", "key-rate-for: {a: 1/s}": "unknown field",
 	} {
 		_, err := ParseFile("f.yaml", []byte("functions:\n  sum: {"+entry+"}"), false)
-		if (err == nil) != (problem == "") || err != nil && (!strings.HasPrefix(err.Error(), "f.yaml:2: sum: ") || !strings.Contains(err.Error(), problem)) {
+		if (err == nil) != (problem == "") || err != nil && (!strings.HasPrefix(err.Error(), "f.yaml:2: functions.sum") || !strings.Contains(err.Error(), problem)) {
 			t.Errorf("%.60s: %v, want %q", entry, err, problem)
 		}
 	}

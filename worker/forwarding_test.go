@@ -24,10 +24,18 @@ func (k *fakeSession) assignStreaming(function string, tokens ...uint64) {
 	k.send(frame)
 }
 
+// startForwarding is like start, for a worker that forwards.
+func startForwarding(t *testing.T, b *balancer, h Handlers, o Options) *subject {
+	ctx, stop := context.WithCancel(forward.AsForwarder(t.Context()))
+	w := &subject{t: t, stop: stop, err: make(chan error, 1)}
+	go func() { w.err <- Run(ctx, b.conn, h, o) }()
+	return w
+}
+
 func TestForwards_SessionBreaks_WaitingCallIsNotBegun(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, g := newBalancer(t), newGate()
-		w := start(t, b, Handlers{"g": g.handle}, Options{Slots: 1, Prefetch: 1, Forwards: true})
+		w := startForwarding(t, b, Handlers{"g": g.handle}, Options{Slots: 1, Prefetch: 1})
 		b.acceptForwarding(t).assignStreaming("g", 1, 2)
 		<-g.entered
 		b.down()
@@ -46,7 +54,7 @@ func TestForwards_SessionBreaks_WaitingCallIsNotBegun(t *testing.T) {
 func TestForwards_DrainTimeoutPasses_OnlyTheWaitingCallIsNotBegun(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, g := newBalancer(t), newGate()
-		w := start(t, b, Handlers{"g": g.handle}, Options{Slots: 1, Prefetch: 1, Forwards: true, DrainTimeout: time.Second})
+		w := startForwarding(t, b, Handlers{"g": g.handle}, Options{Slots: 1, Prefetch: 1, DrainTimeout: time.Second})
 		k := b.acceptForwarding(t)
 		k.assignStreaming("g", 1, 2)
 		<-g.entered
@@ -65,7 +73,7 @@ func TestForwards_ServerIsNotReady_FrameWithTheReturnedCallPauses(t *testing.T) 
 	for range 2 { // each session begins unpaused
 		server.SetPaused(true)
 		stream := new(recordingStream)
-		p := newPool(forward.WithReadiness(t.Context(), server), nil, &Options{Forwards: true, Slots: 1}, nil)
+		p := newPool(forward.WithReadiness(forward.AsForwarder(t.Context()), server), nil, &Options{Slots: 1}, nil)
 		s := &session{ctx: t.Context(), pool: p, stream: stream, log: slog.New(slog.DiscardHandler), limits: limitsOf(nil)}
 		if err := p.add([]*pb.AssignTask{assignment("g", 1)}); err != nil {
 			t.Fatal(err)
@@ -104,12 +112,12 @@ func (b *balancer) acceptForwarding(t *testing.T) *fakeSession {
 func TestForwards_BalancerStaysAway_ClosesItsRequestsOnceTheyAreGivenUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, began, closed := newBalancer(t), make(chan struct{}), make(chan time.Time, 1)
-		w := start(t, b, Handlers{"g": func(ctx context.Context, _ Task) ([]byte, error) {
+		w := startForwarding(t, b, Handlers{"g": func(ctx context.Context, _ Task) ([]byte, error) {
 			close(began)
 			<-ctx.Done()
 			closed <- time.Now()
 			return nil, ctx.Err()
-		}}, Options{Forwards: true, DrainTimeout: time.Second})
+		}}, Options{DrainTimeout: time.Second})
 		b.acceptForwarding(t).assignStreaming("g", 1)
 		<-began
 		b.down()

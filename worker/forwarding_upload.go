@@ -12,7 +12,7 @@ import (
 	"reparto/internal/wire/forward"
 )
 
-// forward runs the Handler of a worker with Options.Forwards, which reads the payload from the blob store while it
+// forward runs the Handler of a worker that forwards, which reads the payload from the blob store while it
 // sends it to its server.
 func (l *large) forward(ctx context.Context, t Task, h Handler) ([]byte, error) {
 	download := l.Download(ctx, l.from)

@@ -2,7 +2,7 @@
 //
 //	server, err := forwarder.Parse("llm=http://127.0.0.1:8000/v1")
 //	err = server.Serve(ctx, log, func(ctx context.Context, h worker.Handlers) error {
-//		return worker.Run(ctx, conn, h, worker.Options{Forwards: true})
+//		return worker.Run(ctx, conn, h, worker.Options{})
 //	})
 package forwarder
 
@@ -35,7 +35,7 @@ type Server struct {
 }
 
 // Serve calls run when the server is ready for the first time, and watches the server until run returns. run must
-// call worker.Run with its arguments and Options.Forwards, and may do so for several balancers.
+// call worker.Run with its arguments, and may do so for several balancers.
 func (s *Server) Serve(ctx context.Context, log *slog.Logger, run func(context.Context, worker.Handlers) error) error {
 	h := handler{
 		server: s, log: log, transport: s.newTransport(s.KeepAlive), monitor: newMonitor(s, log),
@@ -50,7 +50,8 @@ func (s *Server) Serve(ctx context.Context, log *slog.Logger, run func(context.C
 	if !h.monitor.awaitReady(ctx) {
 		return nil
 	}
-	return run(forward.WithReadiness(ctx, &h.monitor.readiness), worker.Handlers{s.Function: h.handle})
+	ctx = forward.WithReadiness(forward.AsForwarder(ctx), &h.monitor.readiness)
+	return run(ctx, worker.Handlers{s.Function: h.handle})
 }
 
 // URL returns the server's URL, as --forward takes it.

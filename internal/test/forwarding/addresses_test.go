@@ -40,7 +40,7 @@ func TestRedirect_BesideTheURL_Is502ThatSaysWhy(t *testing.T) {
 
 func TestRedirect_OfAWorkerToTheConsole_Is502(t *testing.T) {
 	b := startBalancer(t, server.Options{})
-	b.offer(worker.Options{Forwards: true}, func(ctx context.Context, _ worker.Task) ([]byte, error) {
+	b.offerAsServer(func(ctx context.Context, _ worker.Task) ([]byte, error) {
 		_ = worker.Emit(ctx, []byte(`{"status":307,"headers":{"Location":["http://`+b.http+`/console/"]}}`))
 		return nil, worker.Emit(ctx, nil)
 	})

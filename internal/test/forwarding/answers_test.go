@@ -163,7 +163,7 @@ func TestAnswer_InvalidPiecesOfAWorker_NeverLookWhole(t *testing.T) {
 		"body-of-204": {`{"status":204}`, "a", ""},
 	}
 	eachProtocol(t, func(t *testing.T, b *balancer) {
-		b.offer(worker.Options{Forwards: true}, func(ctx context.Context, task worker.Task) ([]byte, error) {
+		b.offerAsServer(func(ctx context.Context, task worker.Task) ([]byte, error) {
 			for _, piece := range cases[task.Metadata["http:query"]] {
 				if err := worker.Emit(ctx, []byte(piece)); err != nil {
 					return nil, err
@@ -182,7 +182,7 @@ func TestAnswer_InvalidPiecesOfAWorker_NeverLookWhole(t *testing.T) {
 
 func TestOptions_Headers_ReachTheTask(t *testing.T) {
 	b := startBalancer(t, server.Options{})
-	b.offer(worker.Options{Forwards: true}, func(ctx context.Context, task worker.Task) ([]byte, error) {
+	b.offerAsServer(func(ctx context.Context, task worker.Task) ([]byte, error) {
 		end, _ := ctx.Deadline()
 		return nil, worker.Fail("SEEN", fmt.Errorf("key %s, priority %d, %v", task.Key, task.Priority, time.Until(end).Round(10*time.Minute)))
 	})

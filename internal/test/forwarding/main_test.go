@@ -22,6 +22,7 @@ import (
 	"reparto/internal/cli/forwarder"
 	"reparto/internal/server"
 	"reparto/internal/test/testkit"
+	"reparto/internal/wire/forward"
 	"reparto/worker"
 )
 
@@ -117,7 +118,7 @@ func (b *balancer) startWorker(conn *grpc.ClientConn, url string, o worker.Optio
 	}
 	s.KeepAlive = b.keepsConnections
 	log := new(testkit.Output)
-	o.Log, o.Forwards = log.Logger(slog.LevelInfo), true
+	o.Log = log.Logger(slog.LevelInfo)
 	if o.DrainTimeout == 0 {
 		o.DrainTimeout = time.Second
 	}
@@ -138,9 +139,23 @@ func (b *balancer) startWorker(conn *grpc.ClientConn, url string, o worker.Optio
 // offer runs a worker with its own handler for /http/llm, and waits until it is registered.
 func (b *balancer) offer(o worker.Options, handle worker.Handler) (stop func() error) {
 	b.t.Helper()
+	return b.offerWith(false, o, handle)
+}
+
+// offerAsServer is like offer, for a worker that says that it forwards.
+func (b *balancer) offerAsServer(handle worker.Handler) (stop func() error) {
+	b.t.Helper()
+	return b.offerWith(true, worker.Options{}, handle)
+}
+
+func (b *balancer) offerWith(forwards bool, o worker.Options, handle worker.Handler) (stop func() error) {
+	b.t.Helper()
 	log := new(testkit.Output)
 	o.Log = log.Logger(slog.LevelInfo)
 	stop = testkit.Background(b.t, func(ctx context.Context) error {
+		if forwards {
+			ctx = forward.AsForwarder(ctx)
+		}
 		return worker.Run(ctx, b.conn, worker.Handlers{"/http/llm": handle}, o)
 	})
 	log.WaitFor(b.t, "registered")

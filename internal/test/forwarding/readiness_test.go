@@ -124,7 +124,7 @@ func TestWorker_ReconnectsWhilePaused_PausesAgain(t *testing.T) {
 
 func TestServer_PausedOrGoneForLongerThanRemembered_Is503(t *testing.T) {
 	b, s := startBalancer(t, server.Options{API: api.Options{RememberMethods: -1}}), startLoadingServer(t, false)
-	if err := b.offer(worker.Options{Forwards: true}, never(t))(); err != nil {
+	if err := b.offerAsServer(never(t))(); err != nil {
 		t.Fatal(err)
 	}
 	testkit.Eventually(t, "the worker has left", func() bool { return len(b.workers()) == 0 })

@@ -220,7 +220,7 @@ func TestOrdinaryFunction_NamedLikeAServer_WorksAsBeforeAndGetsNoRequest(t *test
 
 func TestOrdinaryFunction_RegistersWhileRequestsWait_GetsNone(t *testing.T) {
 	b := startBalancer(t, server.Options{})
-	if err := b.offer(worker.Options{Forwards: true}, never(t))(); err != nil {
+	if err := b.offerAsServer(never(t))(); err != nil {
 		t.Fatal(err)
 	}
 	waiting := []<-chan answer{b.later("GET", "/http/llm/a"), b.later("GET", "/http/llm/b"), b.later("GET", "/http/llm/c")}

@@ -102,15 +102,15 @@ func (s *State) stopOverdue(now time.Time, e *entry, reason string) {
 	s.setTimer(e)
 }
 
-// ForwardSaves records that the owner of a foreign task takes the saves of its handler. So the task is durable
+// SendSavesToOwner records that the owner of a foreign task takes the saves of its handler. So the task is durable
 // there: it was enqueued, unless it is a stored call.
-func (s *State) ForwardSaves(ref Ref, storedCall bool) {
+func (s *State) SendSavesToOwner(ref Ref, storedCall bool) {
 	if e := s.tasks.get(ref); e != nil {
 		e.ownerSaves, e.ownerEnqueued = true, !storedCall
 	}
 }
 
-// ForeignSaves returns the waiter of a running task after ForwardSaves. For any other token, it returns
+// ForeignSaves returns the waiter of a running task after SendSavesToOwner. For any other token, it returns
 // the zero Waiter.
 func (s *State) ForeignSaves(ses *Session, token uint64) Waiter {
 	if e := s.running(ses, token); e != nil && e.ownerSaves {

@@ -65,7 +65,7 @@ func (s *State) replaceUnstarted(now time.Time, e *entry) {
 		}
 		e.fn.lines.remove(o)
 	}
-	s.stepForward(now, m.line.members[0].entry)
+	s.stepUp(now, m.line.members[0].entry)
 	s.Pager.refillLine(m.line.shelf()) // of an earlier strict order
 	for _, o := range older {
 		s.cancelReplaced(now, o.entry, e.task.ID)

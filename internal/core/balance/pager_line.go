@@ -134,5 +134,5 @@ func (pg *Pager) reviewShelf(now time.Time, sh *shelf) {
 // leaveColdLine is for a task from the shelf of a line that has ended. The next write finds its new place.
 func (pg *Pager) leaveColdLine(now time.Time, e *entry) {
 	pg.core.Writes.touch(e)
-	pg.core.stepForward(now, e)
+	pg.core.stepUp(now, e)
 }

@@ -20,7 +20,7 @@ type entry struct {
 	keepsPlace     bool       // after its wait it goes back to its old place in the queue, not to the end
 	replaced       bool       // a newer task of its key has started, so it gets no further attempt
 	big            bool       // larger than the limit of its function when it was last QUEUED; see payloadLimits
-	ownerSaves     bool       // see ForwardSaves
+	ownerSaves     bool       // see SendSavesToOwner
 	ownerEnqueued  bool       // likewise
 	marked         bool       // markRunning has handled its present attempt
 	landmark       bool       // it is among the landmarks of its queue

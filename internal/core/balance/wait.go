@@ -27,7 +27,7 @@ import (
 //	older task        mayStart                           releaseIfFree
 //	cancel            HoldForCancel                      Tick
 //	dependencies      impliedWaits                       Resolve
-//	turn              impliedWaits, stepBack             stepForward
+//	turn              impliedWaits, stepBack             stepUp
 //	answer            impliedWaits                       Answer, which ends the task
 //
 // To add a kind of wait that follows from the task's own data, search for task.WaitDependencies and task.WaitAnswer,

@@ -298,7 +298,7 @@ func TestEnqueue_IDOfATaskOfAnother_StoreDecides(t *testing.T) {
 
 // A worker that has reconnected to another balancer keeps its results until the holder
 // will get them. What it still runs is cancelled.
-func TestResult_OfATaskOfAnother_IsForwardedBeforeItIsAcknowledged(t *testing.T) {
+func TestResult_OfATaskOfAnother_IsDeliveredBeforeItIsAcknowledged(t *testing.T) {
 	pair(t, func(t *testing.T, a, b *balancer) {
 		a.enqueue(t, "done", "running")
 		w := a.attach(t, "w")

@@ -141,7 +141,7 @@ func (w *claimWait) isWorthIt(holder *load) bool {
 	}
 	// The previous balancer may take long to shut down while it has running tasks. A worker that has finished its tasks
 	// should not wait that long, because it may exit before it has delivered the results. Let it register now: this
-	// balancer can forward the successful results to the previous balancer.
+	// balancer can pass the successful results on to the previous balancer.
 	drainLasts := holder.Totals.Running > 0
 	return !drainLasts || slices.ContainsFunc(w.absent, isRunning)
 }

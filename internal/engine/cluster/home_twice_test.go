@@ -13,7 +13,7 @@ import (
 
 // withDyingHome simulates a crash that makes a cluster handle the same requests twice. It starts two balancers, `home`
 // and `other`. The function "f" allows one unfinished task for each key, and `home` enforces that limit for the whole
-// cluster. So `other` forwards requests about tasks of "f" to `home`, as messages in the store. Then withDyingHome does
+// cluster. So `other` sends requests about tasks of "f" to `home`, as messages in the store. Then withDyingHome does
 // the following:
 //
 //  1. It enqueues the task "first", which runs at `home`.

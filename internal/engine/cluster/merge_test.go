@@ -252,7 +252,7 @@ func TestCancel_ArrivesAtTheEmptiedJournalBeforeTheOtherIsLoaded_ReachesTheTask(
 	})
 }
 
-func TestForward_JournalIsMergedAndDroppedAfterTheRead_ResultReachesTheTask(t *testing.T) {
+func TestDeliverResults_JournalIsMergedAndDroppedAfterTheRead_ResultReachesTheTask(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := memory.New()
 		lost := inState(inState(reminder("moved"), task.Running), task.Queued)
@@ -265,7 +265,7 @@ func TestForward_JournalIsMergedAndDroppedAfterTheRead_ResultReachesTheTask(t *t
 
 		late := dispatch.LateResult{WorkerID: "w", Functions: []string{"f"}}
 		late.Result = dispatch.Result{TaskID: "moved", Attempt: 1, Token: 7, Output: []byte("done")}
-		if err := sender.c.Forward(t.Context(), []dispatch.LateResult{late}); err != nil {
+		if err := sender.c.DeliverResults(t.Context(), []dispatch.LateResult{late}); err != nil {
 			t.Fatal(err)
 		}
 

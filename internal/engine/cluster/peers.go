@@ -34,8 +34,8 @@ func (c *Cluster) Reload() {
 // errLoading is returned for results of tasks that are being loaded.
 var errLoading = errors.New("the tasks of another balancer are being adopted")
 
-// Forward implements dispatch.Peers.
-func (c *Cluster) Forward(ctx context.Context, results []dispatch.LateResult) error {
+// DeliverResults implements dispatch.Peers.
+func (c *Cluster) DeliverResults(ctx context.Context, results []dispatch.LateResult) error {
 	ids := make([]string, 0, len(results))
 	byID := map[string][]*dispatch.LateResult{}
 	for i := range results {
@@ -74,7 +74,7 @@ func (c *Cluster) Forward(ctx context.Context, results []dispatch.LateResult) er
 	return c.local.ConfirmReads(ctx, reads) // if a failover undoes the outcome, the worker must still have its result
 }
 
-// takeResult accepts a result that another balancer has forwarded.
+// takeResult accepts a result that another balancer has passed on.
 func (c *Cluster) takeResult(ctx context.Context, _ uint32, m *message) error {
 	if m.Result == nil {
 		c.log.Error("a message of another balancer can't be read and is discarded", "kind", mail.LateResult, "error", "it has no result")

@@ -15,7 +15,7 @@ import (
 //   - The sender reads the task again after the message is stored. If the task has moved, the old journal may be gone
 //     with its mail, so the sender writes to the new one too.
 //   - If the task has not moved by then, the old journal has the message, and is not dropped before that is handled.
-//     Its holder forwards the message to where the task is.
+//     Its holder passes the message on to where the task is.
 
 // taskLetter is a message for the balancer that holds a task. Handling it twice must do no harm.
 type taskLetter struct {

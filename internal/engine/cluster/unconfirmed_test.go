@@ -51,7 +51,7 @@ var readsOfOthers = map[string]func(*testing.T, *balancer) error{
 	"repeat of a cancelled task": func(t *testing.T, b *balancer) error { return b.tryEnqueue(t, durable("cancelled")) },
 	"duplicate":                  func(t *testing.T, b *balancer) error { return b.tryEnqueue(t, uniqueTask("other")) },
 	"result of a finished task": func(t *testing.T, b *balancer) error {
-		return b.c.Forward(t.Context(), []dispatch.LateResult{{Result: dispatch.Result{TaskID: "cancelled"}}})
+		return b.c.DeliverResults(t.Context(), []dispatch.LateResult{{Result: dispatch.Result{TaskID: "cancelled"}}})
 	},
 }
 

@@ -127,12 +127,12 @@ type countingPeers struct {
 	results atomic.Int64
 }
 
-func (p *countingPeers) Forward(_ context.Context, results []LateResult) error {
+func (p *countingPeers) DeliverResults(_ context.Context, results []LateResult) error {
 	p.results.Add(int64(len(results)))
 	return nil
 }
 
-func TestHiddenTask_ItsResultArrives_IsForwarded(t *testing.T) {
+func TestHiddenTask_ItsResultArrives_IsPassedOn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, s := besideHolder(t, dependent("p"))
 		peers := &countingPeers{}
@@ -147,7 +147,7 @@ func TestHiddenTask_ItsResultArrives_IsForwarded(t *testing.T) {
 			d.LateResults(t.Context(), []LateResult{{Result: r}})
 		})
 		if n := peers.results.Load(); n != 2 {
-			t.Errorf("%d results of 2 were forwarded", n)
+			t.Errorf("%d results of 2 were passed on", n)
 		}
 	})
 }

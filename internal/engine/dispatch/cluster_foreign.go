@@ -54,7 +54,7 @@ func (d *Dispatcher) SubmitForeign(w Waiter, batch []ForeignSubmission) {
 		b.Ticket = ticket(ref, b.Number)
 		d.wait(w, b.Ticket)
 		if b.TakesSaves {
-			d.state.ForwardSaves(ref, b.StoredCall)
+			d.state.SendSavesToOwner(ref, b.StoredCall)
 			d.delivery.seeds.put(ref, foreignSeed{b.KeySeed, b.EnqueuedMicros})
 		}
 		if b.hasInputs() {

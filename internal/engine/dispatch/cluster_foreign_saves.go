@@ -49,7 +49,7 @@ func (s *session) saveWaiter(token uint64) (_ SaveWaiter, number uint64) {
 	return w, to.Number
 }
 
-func (s *session) forwardSave(w SaveWaiter, number uint64, save *Save) {
+func (s *session) sendSaveToOwner(w SaveWaiter, number uint64, save *Save) {
 	admitted, held := s.admitSave(save)
 	w.Save(number, &ForeignSave{admitted, &s.sendQueue, held})
 }

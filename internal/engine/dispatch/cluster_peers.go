@@ -11,9 +11,9 @@ import (
 // Peers is all that a Dispatcher needs of the other balancers of a shared store. Package cluster
 // implements it. Its methods may be called concurrently.
 type Peers interface {
-	// Forward delivers results to the balancers that hold their tasks. It returns nil if the workers
+	// DeliverResults delivers results to the balancers that hold their tasks. It returns nil if the workers
 	// need not keep them.
-	Forward(ctx context.Context, results []LateResult) error
+	DeliverResults(ctx context.Context, results []LateResult) error
 	// Reload requests a call of Adopt for each node journal of this balancer, because the store may have
 	// tasks that the Dispatcher lacks: a failed write may have stored them, and another balancer may
 	// have acknowledged them since; or Adopt has skipped one that a client was repeating. It must

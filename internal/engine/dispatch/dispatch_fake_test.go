@@ -221,13 +221,13 @@ type idlePeers struct {
 	reload chan struct{}
 }
 
-func (idlePeers) Forward(context.Context, []LateResult) error { return nil }
-func (idlePeers) Dropped(string)                              {}
-func (p idlePeers) Reload()                                   { loop.Wake(p.reload) }
-func (idlePeers) OutOfContact() bool                          { return false }
-func (p idlePeers) RunningSince() time.Time                   { return p.since }
-func (idlePeers) Watcher() *watch.Watcher                     { return nil }
-func (idlePeers) Tasks() Tasks                                { return nil }
+func (idlePeers) DeliverResults(context.Context, []LateResult) error { return nil }
+func (idlePeers) Dropped(string)                                     {}
+func (p idlePeers) Reload()                                          { loop.Wake(p.reload) }
+func (idlePeers) OutOfContact() bool                                 { return false }
+func (p idlePeers) RunningSince() time.Time                          { return p.since }
+func (idlePeers) Watcher() *watch.Watcher                            { return nil }
+func (idlePeers) Tasks() Tasks                                       { return nil }
 
 func (idlePeers) AlertTasks(_ context.Context, _ uint32, ids []string) ([]string, error) {
 	return ids, nil

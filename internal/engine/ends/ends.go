@@ -98,7 +98,7 @@ func (r *Relay) Sweep() { loop.Wake(r.left) }
 func (r *Relay) Run(ctx context.Context) {
 	var loops sync.WaitGroup
 	loops.Go(func() { r.follow(ctx) })
-	loops.Go(func() { r.forward(ctx) })
+	loops.Go(func() { r.alertPeers(ctx) })
 	r.sweep(ctx)
 	loops.Wait()
 }
@@ -113,7 +113,7 @@ func (r *Relay) follow(ctx context.Context) {
 	}
 }
 
-func (r *Relay) forward(ctx context.Context) {
+func (r *Relay) alertPeers(ctx context.Context) {
 	for r.forPeers.await(ctx) {
 		d := newDelivery(r.opt, r.size)
 		left := d.round(ctx, r.forPeers)

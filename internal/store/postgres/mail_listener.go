@@ -14,12 +14,12 @@ import (
 )
 
 // mailPoll is how often a MailListener checks for messages from other balancers if no NOTIFY arrives. A NOTIFY can be
-// late, since it may wait behind large tasks that other balancers forward over the same database connection.
+// late, since it may wait behind large tasks that other balancers send over the same database connection.
 const mailPoll = time.Second
 
 // MailListener receives the messages that other balancers leave in the database, for a Store that must use few
 // connections (Options.SharedPool). It opens no connection of its own. It gets its notifications on the connection over
-// which balancers forward tasks, and it reads the messages through the shared pool.
+// which balancers send tasks, and it reads the messages through the shared pool.
 type MailListener struct {
 	store *Store
 	woken chan struct{} // signals that there may be new messages to read

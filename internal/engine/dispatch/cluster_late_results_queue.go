@@ -10,9 +10,9 @@ import (
 	"reparto/internal/wire/portion"
 )
 
-// forwarder delivers the results of connected workers for tasks that this balancer does not hold. It
+// lateResults delivers the results of connected workers for tasks that this balancer does not hold. It
 // repeats a result that fails while its worker is connected; afterwards the worker sends it elsewhere.
-type forwarder struct {
+type lateResults struct {
 	deliver func(context.Context, []LateResult) // sets their errors
 	ready   chan struct{}                       // wakes run
 	size    *portion.Size                       // the results of one call of deliver
@@ -24,11 +24,11 @@ type forwarder struct {
 
 // resultSender is the session from which a result has come.
 type resultSender interface {
-	// forwarded acknowledges a result unless it has an error, and reports whether the session lasts.
-	forwarded(r *LateResult) (connected bool)
+	// delivered acknowledges a result unless it has an error, and reports whether the session lasts.
+	delivered(r *LateResult) (connected bool)
 }
 
-func (s *session) forwarded(r *LateResult) (connected bool) {
+func (s *session) delivered(r *LateResult) (connected bool) {
 	s.d.mu.Lock()
 	defer s.d.mu.Unlock()
 	if connected = s.d.sessions.has(s); connected && r.Err == nil {
@@ -40,33 +40,33 @@ func (s *session) forwarded(r *LateResult) (connected bool) {
 // usualDelivery stands for the time limit of a delivery, which is the store's own.
 const usualDelivery = 10 * time.Second
 
-func newForwarder(deliver func(context.Context, []LateResult)) *forwarder {
-	return &forwarder{deliver: deliver, ready: make(chan struct{}, 1), size: portion.NewSize(1, maxLookup, usualDelivery)}
+func newLateResults(deliver func(context.Context, []LateResult)) *lateResults {
+	return &lateResults{deliver: deliver, ready: make(chan struct{}, 1), size: portion.NewSize(1, maxLookup, usualDelivery)}
 }
 
 // add delivers a result soon. It does not block.
-func (f *forwarder) add(from resultSender, r LateResult) {
-	f.keep(from, r)
-	loop.Wake(f.ready)
+func (l *lateResults) add(from resultSender, r LateResult) {
+	l.keep(from, r)
+	loop.Wake(l.ready)
 }
 
-func (f *forwarder) keep(from resultSender, r LateResult) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.results, f.senders = append(f.results, r), append(f.senders, from)
+func (l *lateResults) keep(from resultSender, r LateResult) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.results, l.senders = append(l.results, r), append(l.senders, from)
 }
 
 // run delivers results until ctx ends.
-func (f *forwarder) run(ctx context.Context) {
+func (l *lateResults) run(ctx context.Context) {
 	var retry <-chan time.Time
 	for pause := firstRetry; ; {
 		select {
 		case <-ctx.Done():
 			return
-		case <-f.ready:
+		case <-l.ready:
 		case <-retry:
 		}
-		if f.deliverAll(ctx) {
+		if l.deliverAll(ctx) {
 			retry, pause = nil, firstRetry
 		} else {
 			retry, pause = time.After(pause), min(2*pause, lastRetry)
@@ -75,16 +75,16 @@ func (f *forwarder) run(ctx context.Context) {
 }
 
 // deliverAll returns false if some results must be tried again.
-func (f *forwarder) deliverAll(ctx context.Context) (done bool) {
-	f.mu.Lock()
-	results, senders := f.results, f.senders
-	f.results, f.senders = nil, nil
-	f.mu.Unlock()
-	f.deliverInParts(ctx, results)
+func (l *lateResults) deliverAll(ctx context.Context) (done bool) {
+	l.mu.Lock()
+	results, senders := l.results, l.senders
+	l.results, l.senders = nil, nil
+	l.mu.Unlock()
+	l.deliverInParts(ctx, results)
 	done = true
 	for i, from := range senders {
-		if from.forwarded(&results[i]) && results[i].Err != nil {
-			f.keep(from, results[i])
+		if from.delivered(&results[i]) && results[i].Err != nil {
+			l.keep(from, results[i])
 			done = false
 		}
 	}
@@ -92,20 +92,20 @@ func (f *forwarder) deliverAll(ctx context.Context) (done bool) {
 }
 
 // deliverInParts delivers fewer results at a time after a timeout. It tries no further part after one has timed out.
-func (f *forwarder) deliverInParts(ctx context.Context, results []LateResult) {
+func (l *lateResults) deliverInParts(ctx context.Context, results []LateResult) {
 	for len(results) > 0 {
-		n, began := min(f.size.Get(), len(results)), time.Now()
+		n, began := min(l.size.Get(), len(results)), time.Now()
 		part, rest := results[:n], results[n:]
-		f.deliver(ctx, part)
+		l.deliver(ctx, part)
 		i := slices.IndexFunc(part, func(r LateResult) bool { return portion.TimedOut(r.Err) })
 		if i >= 0 {
-			f.size.Note(n, time.Since(began), part[i].Err)
+			l.size.Note(n, time.Since(began), part[i].Err)
 			for j := range rest {
 				rest[j].Err = part[i].Err
 			}
 			return
 		}
-		f.size.Note(n, time.Since(began), nil)
+		l.size.Note(n, time.Since(began), nil)
 		results = rest
 	}
 }

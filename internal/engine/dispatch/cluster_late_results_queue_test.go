@@ -12,9 +12,9 @@ import (
 // senderUntil is a session that ends at a time.
 type senderUntil time.Time
 
-func (s senderUntil) forwarded(*LateResult) bool { return time.Now().Before(time.Time(s)) }
+func (s senderUntil) delivered(*LateResult) bool { return time.Now().Before(time.Time(s)) }
 
-func TestForwarder_DeliveryFails_RepeatsUntilItWorksOrTheWorkerLeaves(t *testing.T) {
+func TestLateResults_DeliveryFails_RepeatsUntilItWorksOrTheWorkerLeaves(t *testing.T) {
 	for name, c := range map[string]struct {
 		worksAfter, leavesAfter time.Duration
 		wantMillis              []int64
@@ -24,26 +24,26 @@ func TestForwarder_DeliveryFails_RepeatsUntilItWorksOrTheWorkerLeaves(t *testing
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			began, tries := time.Now(), []int64(nil)
-			f := newForwarder(func(_ context.Context, results []LateResult) {
+			l := newLateResults(func(_ context.Context, results []LateResult) {
 				tries = append(tries, time.Since(began).Milliseconds())
 				if results[0].Err = nil; time.Since(began) < c.worksAfter {
 					results[0].Err = errors.New("no connection")
 				}
 			})
-			f.add(senderUntil(began.Add(c.leavesAfter)), LateResult{})
+			l.add(senderUntil(began.Add(c.leavesAfter)), LateResult{})
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 			defer cancel()
-			if f.run(ctx); !slices.Equal(tries, c.wantMillis) {
+			if l.run(ctx); !slices.Equal(tries, c.wantMillis) {
 				t.Errorf("%s: tried at %v ms, want %v", name, tries, c.wantMillis)
 			}
 		})
 	}
 }
 
-func TestForwarder_ManyResultsTimeOut_DeliversFewerAtATime(t *testing.T) {
+func TestLateResults_ManyResultsTimeOut_DeliversFewerAtATime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		delivered := 0
-		f := newForwarder(func(ctx context.Context, results []LateResult) {
+		l := newLateResults(func(ctx context.Context, results []LateResult) {
 			err := readRows(ctx, len(results))
 			for i := range results {
 				if results[i].Err = err; err == nil {
@@ -52,11 +52,11 @@ func TestForwarder_ManyResultsTimeOut_DeliversFewerAtATime(t *testing.T) {
 			}
 		})
 		for range 2000 {
-			f.add(senderUntil(time.Now().Add(time.Hour)), LateResult{})
+			l.add(senderUntil(time.Now().Add(time.Hour)), LateResult{})
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
 		defer cancel()
-		if f.run(ctx); delivered != 2000 {
+		if l.run(ctx); delivered != 2000 {
 			t.Errorf("%d results were delivered, want 2000", delivered)
 		}
 	})

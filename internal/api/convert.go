@@ -196,9 +196,9 @@ func RegistrationFromWire(r *pb.Register, address string) dispatch.Registration 
 		MaxPayload: int(max(min(r.GetMaxPayloadBytes(), math.MaxInt32), -1)), Text: r.GetText(), Blobs: r.GetBlobs(), Notes: r.GetNotes(),
 		StopsElsewhere: r.GetStopsElsewhere(), Saves: r.GetSaves(), Pages: r.GetPages(), Repeats: r.GetRepeats(),
 		MaxBlob: int(max(r.GetMaxBlobBytes(), 0)), Repeatable: r.GetRepeatableFunctions(), NoPrefetch: r.GetNoPrefetch(),
-		Exclusive: r.GetExclusiveFunctions(),
-		Forwards:  r.GetForwards(),
-		Run:       dispatch.Run{ID: r.GetRunId(), Registration: r.GetAttempt()},
+		Exclusive:      r.GetExclusiveFunctions(),
+		Forwards:       r.GetForwards(),
+		RegistrationID: dispatch.RegistrationID{Process: r.GetRunId(), Number: r.GetAttempt()},
 	}
 	for _, t := range r.GetRunning() {
 		reg.Running = append(reg.Running, dispatch.Claim{

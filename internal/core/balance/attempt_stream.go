@@ -100,15 +100,15 @@ func (e *entry) hasNeverBegun() bool {
 	return (e.attempt == 0 || onlyNotBegun) && !e.state.Terminal()
 }
 
-// Run identifies one registration of a worker's process. The zero Run is that of a worker that names none.
-type Run struct {
-	ID           string
-	Registration uint64 // counts the registrations of the process
+// RegistrationID identifies one registration of a worker's process. It is zero for a worker that names none.
+type RegistrationID struct {
+	Process string // the contract's run_id
+	Number  uint64 // counts the registrations of the process
 }
 
 // follows reports whether r is the next registration of the same process. Its claims then list all that the process
 // has begun and this balancer has not acknowledged. A registration in between may have reached another balancer, which
 // would have acknowledged the results.
-func (r Run) follows(before Run) bool {
-	return r.ID != "" && r.ID == before.ID && r.Registration == before.Registration+1
+func (r RegistrationID) follows(before RegistrationID) bool {
+	return r.Process != "" && r.Process == before.Process && r.Number == before.Number+1
 }

@@ -18,8 +18,8 @@ type Registration struct {
 	// Principal is the authenticated identity of the worker; empty without
 	// authentication.
 	Principal string
-	// Run identifies the worker's process, and this registration of it.
-	Run Run
+	// RegistrationID identifies the worker's process, and this registration of it.
+	RegistrationID RegistrationID
 	// Running lists the assignments of earlier sessions that the worker still has.
 	Running []Claim
 	// MaxPayload is the largest payload that the worker accepts, in bytes; 0: any.

@@ -209,7 +209,7 @@ func TestStreamCall_StalledCallersHoldTheWorker_AreCutAndHaveNotLeft(t *testing.
 	simulate(t, func(t *testing.T, at *site) {
 		b := at.balancer("a", smallAccount(), smallWindow)
 		startTogether(t, b, b, 60)
-		if time.Sleep(output.HoldLimit - time.Second); b.callRate((*pb.CallRates).GetCancelled) > 0 {
+		if time.Sleep(output.BrakeLimit - time.Second); b.callRate((*pb.CallRates).GetCancelled) > 0 {
 			t.Error("a caller is cut before the limit")
 		}
 		time.Sleep(2 * time.Second)

@@ -110,8 +110,8 @@ func (m *Monitor) detect() dispatch.Info {
 	if m.o.Payloads != nil && !m.o.Neighbours.HaveOwnStores {
 		detectForeignObjects(found, m.o.Payloads)
 	}
-	for _, held := range facts.HeldForMemory() {
-		found.Add(held)
+	for _, blocked := range facts.BlockedForMemory() {
+		found.Add(blocked)
 	}
 	queues := m.queues.begin(found, nodes)
 	for pool := range facts.Pools {

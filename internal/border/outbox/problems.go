@@ -145,7 +145,7 @@ func (s *survey) isEmpty(ctx context.Context, conn *pgx.Conn) (empty bool) {
 
 func (s *survey) whyLate() string {
 	var reasons []string
-	for _, last := range []holdReason{s.relay.lastHold, s.relay.signals.lastHold} {
+	for _, last := range []delayReason{s.relay.lastDelay, s.relay.signals.lastDelay} {
 		if time.Now().Before(last.until) {
 			reasons = append(reasons, last.text)
 		}

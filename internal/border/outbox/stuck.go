@@ -29,7 +29,7 @@ var errLongRound = errors.New("the relay has waited for the database or the bala
 // it neither extends nor ends an outage.
 type storeOutage struct {
 	began, seen time.Time // when the outage's first failed request began, and when its latest one ended
-	last        holdReason
+	last        delayReason
 }
 
 // note records the results of one enqueue request, which was sent at the given time. A stored task ends the outage. A
@@ -46,7 +46,7 @@ func (o *storeOutage) note(sent time.Time, results []*pb.Enqueued) {
 	if sent.After(o.last.until) {
 		o.began = sent
 	}
-	o.seen, o.last = time.Now(), newHoldReason(results[i].GetError().GetMessage(), usualHold)
+	o.seen, o.last = time.Now(), newDelayReason(results[i].GetError().GetMessage(), usualDelay)
 }
 
 // err returns an error if the outage has lasted for longOutage and is not over, or else nil.

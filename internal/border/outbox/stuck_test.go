@@ -51,7 +51,7 @@ func TestStoreOutage_Answers_OnlyALastingFailureOfTheStoreCounts(t *testing.T) {
 			{longOutage, []*pb.Enqueued{full}, false},
 			{longOutage / 2, []*pb.Enqueued{failed}, false},
 			{longOutage / 2, []*pb.Enqueued{apart, failed}, true},
-			{usualHold, nil, true},
+			{usualDelay, nil, true},
 			{0, []*pb.Enqueued{failed, stored}, false},
 			{sendTimeout, []*pb.Enqueued{failed}, true},
 			// An outage also ends by itself: a minute after the last failed request, the store counts as healthy. This

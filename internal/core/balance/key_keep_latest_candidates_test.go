@@ -110,7 +110,7 @@ func TestKeepLatest_CancellationOfAHeldTaskNeverComes_NewerOneReplacesIt(t *test
 		r.enqueue(r.task(n, key))
 	}
 	ref, _ := r.s.Find("t00000")
-	r.s.HoldForCancel(r.now, ref, r.now.Add(time.Minute))
+	r.s.FreezeForCancel(r.now, ref, r.now.Add(time.Minute))
 	r.settle()
 	if r.enqueue(r.task(3, "a")); r.outcomes["t00000"] != task.Cancelled {
 		t.Errorf("the outcomes are %v", r.outcomes)

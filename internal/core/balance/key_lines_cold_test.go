@@ -72,9 +72,9 @@ func TestColdLines_HeldTasksAreCancelledFromTheHead_OnlyTheOthersStart(t *testin
 	for n := 1; n < tasks; n++ {
 		id, until := r.task(n, "").ID, r.now.Add(time.Minute)
 		if ref, warm := r.s.Find(id); warm {
-			r.s.HoldForCancel(r.now, ref, until)
+			r.s.FreezeForCancel(r.now, ref, until)
 		} else {
-			r.s.Pager.HoldStored(must(r.store.Get(t.Context(), id)), until)
+			r.s.Pager.FreezeStored(must(r.store.Get(t.Context(), id)), until)
 		}
 	}
 	for n := 1; n < tasks; n++ {

@@ -201,7 +201,7 @@ func (pg *Pager) evictWritten(now time.Time) {
 		pg.closeEmptyOverflows(now)
 		pg.core.assignDeferred(now)
 	}
-	if len(pg.lingering)+len(pg.lingered)+len(pg.overflows)+len(pg.holds) > 0 && now.Sub(pg.sweptAt) >= time.Second {
+	if len(pg.lingering)+len(pg.lingered)+len(pg.overflows)+len(pg.frozen) > 0 && now.Sub(pg.sweptAt) >= time.Second {
 		pg.sweep(now)
 	}
 }
@@ -217,7 +217,7 @@ func (pg *Pager) sweep(now time.Time) {
 		}
 	}
 	pg.core.assignDeferred(now)
-	pg.dropEndedHolds(now)
+	pg.dropEndedFreezes(now)
 	for _, sh := range pg.overflows {
 		pg.refillOverflow(sh)
 	}

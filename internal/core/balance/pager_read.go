@@ -330,7 +330,7 @@ func (pg *Pager) load(now time.Time, r *task.ColdRecord) (e *entry, passed bool)
 	} else if r.Cold.Shelf.OfLine() && !e.fn.lined() && !e.state.Terminal() {
 		pg.leaveColdLine(now, e)
 	}
-	pg.passHold(now, e, &r.Record)
+	pg.passFreeze(now, e, &r.Record)
 	return e, true
 }
 

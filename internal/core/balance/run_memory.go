@@ -10,7 +10,7 @@ import (
 )
 
 // Memory never refuses the save of a step, since that would run again. Instead, runs that wait give their memory up
-// (Dormancy), and further attempts wait for those that hold much (heldFunctions).
+// (Dormancy), and further attempts wait for those that hold much (blockedFunctions).
 
 // A task that Dormancy.Alert brings into memory is expected to have so many names, and to take so many bytes.
 const (
@@ -72,7 +72,7 @@ func (e *entry) runCost(all charge, mayCool bool) (c runCharge) {
 	}
 	c.childKind = kindOfChild(&e.task, e.fn, mayCool)
 	if c.attempt > 0 && sharesWithDescendants(&e.task, c.childKind) {
-		return c // it must not keep out its own children; heldFunctions limits such attempts
+		return c // it must not keep out its own children; blockedFunctions limits such attempts
 	}
 	if c.childKind != followingChild || watchesRelatives(&e.task) {
 		c.child = int32(all.pinnedBytes())
@@ -107,41 +107,41 @@ func (n *runCounts) removeSpare(index int) {
 	}
 }
 
-// heldFunctions are those that start no durable task, because memory is full and the names of their running
+// blockedFunctions are those that start no durable task, because memory is full and the names of their running
 // attempts take a sixteenth of it. So a function without attempts can always start one.
-type heldFunctions struct {
+type blockedFunctions struct {
 	core *State
-	all  []*function // those with function.held
+	all  []*function // those with function.blocked
 }
 
-func (h *heldFunctions) mustHold(f *function) bool {
+func (h *blockedFunctions) mustBlock(f *function) bool {
 	most := h.core.opt.MaxMemory
 	return most > 0 && f.attemptBytes > most/16 && h.core.memoryUsed() >= most
 }
 
 // review is for a function whose attempts may have grown.
-func (h *heldFunctions) review(now time.Time, f *function) {
-	if !f.held && h.mustHold(f) {
-		f.held, f.heldSince = true, now
+func (h *blockedFunctions) review(now time.Time, f *function) {
+	if !f.blocked && h.mustBlock(f) {
+		f.blocked, f.blockedSince = true, now
 		h.all = append(h.all, f)
 	}
 }
 
-// release lets the functions go on that need not be held any more.
-func (h *heldFunctions) release(now time.Time) {
+// release lets the functions go on that need not be blocked any more.
+func (h *blockedFunctions) release(now time.Time) {
 	for i, f := range slices.Backward(h.all) {
-		if !h.mustHold(f) {
-			f.held = false
+		if !h.mustBlock(f) {
+			f.blocked = false
 			h.all = slices.Delete(h.all, i, i+1)
 			h.core.assignWaiting(now, f)
 		}
 	}
 }
 
-// HeldForMemory yields the heldFunctions that have queued tasks, and since when each is held.
-func (s *State) HeldForMemory(yield func(function string, since time.Time) bool) {
-	for _, f := range s.held.all {
-		if f.queue.len > 0 && !yield(f.name, f.heldSince) {
+// BlockedForMemory yields the blockedFunctions that have queued tasks, and since when each is blocked.
+func (s *State) BlockedForMemory(yield func(function string, since time.Time) bool) {
+	for _, f := range s.blocked.all {
+		if f.queue.len > 0 && !yield(f.name, f.blockedSince) {
 			return
 		}
 	}

@@ -167,7 +167,7 @@ func (v Saver) KeepSlot(w *HandlerWait) time.Duration {
 func (s *State) slotNeeded(e *entry) bool {
 	ses := e.current.session
 	ready := func(o offer) bool { return o.fn.queue.first != nil && !o.fn.paused && !o.fn.queue.closed() }
-	return s.draining || !ses.takesTasks() || e.fn.held || len(e.fn.queue.activeKeys) > 0 ||
+	return s.draining || !ses.takesTasks() || e.fn.blocked || len(e.fn.queue.activeKeys) > 0 ||
 		ses.free() <= ses.heldSlots() && (len(s.Bidding.bidders) > 0 || slices.ContainsFunc(ses.offers, ready))
 }
 

@@ -31,8 +31,8 @@ type function struct {
 	handoverAt time.Time
 
 	attemptBytes int       // the sum of runCharge.attempt
-	held         bool      // see heldFunctions
-	heldSince    time.Time // valid while held
+	blocked      bool      // see blockedFunctions
+	blockedSince time.Time // valid while blocked
 
 	lines      *lineTable            // nil without a key order, a debounce or task.KeepFirst
 	candidates *candidateTable       // nil without task.KeepLatest

@@ -136,7 +136,7 @@ func (ws *Writes) Written(now time.Time) {
 		}
 		if e.inRun() && !r.State.Terminal() {
 			ws.core.Dormancy.written(now, e, r)
-			ws.core.held.review(now, e.fn)
+			ws.core.blocked.review(now, e.fn)
 		}
 		if r.State.Terminal() {
 			ws.completeStored(now, e)
@@ -152,7 +152,7 @@ func (ws *Writes) Written(now time.Time) {
 		}
 	}
 	ws.core.Pager.evictWritten(now)
-	ws.core.held.release(now)
+	ws.core.blocked.release(now)
 	if cap(ws.records) > maxPooledEntries && !ws.urgent() { // so that memory shrinks again after a burst
 		ws.records, ws.writing = nil, nil
 	}

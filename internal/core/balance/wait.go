@@ -25,7 +25,7 @@ import (
 //	signal            suspend                            Inbox.Add
 //	worker            awaitWorker, restore               resume, loseAttempt
 //	older task        mayStart                           releaseIfFree
-//	cancel            HoldForCancel                      Tick
+//	cancel            FreezeForCancel                    Tick
 //	dependencies      impliedWaits                       Resolve
 //	turn              impliedWaits, stepBack             stepUp
 //	answer            impliedWaits                       Answer, which ends the task
@@ -37,7 +37,7 @@ import (
 //  2. pinned: the task stays in memory, unless the fact that ends the wait reads it by its ID first.
 //  3. admission.waitsOutsideQueue and admission_limits.go: it does not count as queued.
 //  4. mayReplace: a task that may never run replaces none that would.
-//  5. Where, HoldForCancel, and task.Record.CheckReschedulable: what callers see, and may do meanwhile.
+//  5. Where, FreezeForCancel, and task.Record.CheckReschedulable: what callers see, and may do meanwhile.
 
 // queuePlacement is where a task goes in its queue when it waits for nothing any more.
 type queuePlacement uint8

@@ -50,7 +50,7 @@ func TestWaits_SeveralAtOnce_EndOneByOne(t *testing.T) {
 	r.advance(time.Second)
 	r.wantWaits(first.ID, "")
 	ref, _ := r.s.Find(first.ID)
-	r.s.HoldForCancel(r.now, ref, r.now.Add(time.Minute))
+	r.s.FreezeForCancel(r.now, ref, r.now.Add(time.Minute))
 	r.wantWaits(first.ID, "cancel")
 	r.s.Cancel(r.now, ref, task.ReasonCancelled)
 	r.wantWaits(last.ID, "answer")

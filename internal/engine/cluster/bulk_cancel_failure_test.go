@@ -63,10 +63,10 @@ func TestCancelElsewhere_OnePeerHangs_Fails(t *testing.T) {
 	})
 }
 
-func TestHoldTasks_OnePeerHangs_Fails(t *testing.T) {
+func TestFreezeTasks_OnePeerHangs_Fails(t *testing.T) {
 	withEachPeerFailing(t, func(t *testing.T, caller, failing *balancer, listed []task.Record) {
 		failing.hang()
-		err := caller.HoldTasks(t.Context(), listed)
+		err := caller.FreezeTasks(t.Context(), listed)
 		if _, is := errors.AsType[*dispatch.HolderError](err); !is {
 			t.Errorf("got %v, want the error of a holder", err)
 		}

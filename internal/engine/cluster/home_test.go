@@ -187,7 +187,7 @@ func TestHome_CallGetsNoAnswer_ErrorBeginsWithTheCause(t *testing.T) {
 			},
 			"cancel": func(t *testing.T, b *balancer, r *task.Record) (any, error) { return b.CancelTask(t.Context(), r.ID) },
 			"hold": func(t *testing.T, b *balancer, r *task.Record) (any, error) {
-				return nil, b.HoldTasks(t.Context(), []task.Record{*r})
+				return nil, b.FreezeTasks(t.Context(), []task.Record{*r})
 			},
 		} {
 			homed(t, oneAtATime, func(t *testing.T, home, other *balancer, _ *worker) {

@@ -29,7 +29,7 @@ func (c *Cluster) Mail() *mail.Box { return c.mail }
 
 // serveMail sets the handlers of all messages of this package.
 func (c *Cluster) serveMail() {
-	holdTasks.Serve(c.mail, c.holdForPeer)
+	freezeTasks.Serve(c.mail, c.freezeForPeer)
 	cancelTasks.Serve(c.mail, c.cancelManyForPeer)
 	proposeReplacement.Serve(c.mail, c.decideReplacement)
 	alertTasks.Serve(c.mail, c.alertForPeer)

@@ -31,29 +31,29 @@ func (s *session) pipeOf(token uint64, hasPiece bool) *output.Pipe {
 	return w.Pipe()
 }
 
-// A Hold slows a worker whose pieces don't fit the memory. Call it before you read the worker's next message. It
+// A Brake slows a worker whose pieces don't fit the memory. Call it before you read the worker's next message. It
 // blocks until there is room or ctx ends, and that time does not count as silence of the worker.
-type Hold func(ctx context.Context)
+type Brake func(ctx context.Context)
 
-func (s *session) holdFor(full *output.Pipes) Hold {
+func (s *session) brakeFor(full *output.Pipes) Brake {
 	return func(ctx context.Context) {
-		s.isHeld.Store(true)
+		s.isBraked.Store(true)
 		full.AwaitRoom(ctx)
 		s.Heard()
-		s.isHeld.Store(false)
+		s.isBraked.Store(false)
 	}
 }
 
-// passToCaller passes output on if it is of a task that streams, and reports that. It sets hold if the worker must
+// passToCaller passes output on if it is of a task that streams, and reports that. It sets brake if the worker must
 // wait. The caller holds d.mu.
-func (s *session) passToCaller(o Output, hold *Hold) bool {
+func (s *session) passToCaller(o Output, brake *Brake) bool {
 	hasPiece := slices.ContainsFunc(o.Items, func(it output.Item) bool { return it.Kind == output.Data })
 	pipe := s.pipeOf(o.Token, hasPiece)
 	if pipe == nil {
 		return false
 	}
 	if full := pipe.Add(&s.sendQueue, o.Token, o.Items); full != nil {
-		*hold = s.holdFor(full)
+		*brake = s.brakeFor(full)
 	}
 	return true
 }

@@ -18,10 +18,10 @@ type Alerts struct {
 
 	writes uint64                  // see task.End.Write
 	unread map[ends.Batch]struct{} // the marks that are yet to be passed to Relay.Written
-	// held has the tasks of runs that are about to be cancelled. Until heldUntil, the end of a relative must not let
+	// frozen has the tasks of runs that are about to be cancelled. Until frozenUntil, the end of a relative must not let
 	// them go on, so they are neither alerted nor become dormant.
-	held      map[string]bool
-	heldUntil time.Time
+	frozen      map[string]bool
+	frozenUntil time.Time
 }
 
 func newAlerts(d *Dispatcher) *Alerts {
@@ -56,8 +56,8 @@ func (a *Alerts) addMarks(changes []task.Change) {
 			end := task.End{Queue: c.Record.EndQueue(), ParentID: c.Record.ID, ForChildren: true}
 			c.EndMarks = append(c.EndMarks, a.newMark(end))
 		}
-		if a.held != nil && c.Record.State.Terminal() {
-			delete(a.held, c.Record.ID)
+		if a.frozen != nil && c.Record.State.Terminal() {
+			delete(a.frozen, c.Record.ID)
 		}
 	}
 	a.writes++
@@ -83,17 +83,17 @@ func (a *Alerts) written() {
 			delete(a.unread, batch)
 		}
 	}
-	if a.held != nil && (len(a.held) == 0 || time.Now().After(a.heldUntil)) {
-		a.held = nil
+	if a.frozen != nil && (len(a.frozen) == 0 || time.Now().After(a.frozenUntil)) {
+		a.frozen = nil
 	}
 }
 
-// hold is for a task of a run that is about to be cancelled. The caller holds Dispatcher.mu.
-func (a *Alerts) hold(id string, until time.Time) {
-	if a.held == nil {
-		a.held = map[string]bool{}
+// freeze is for a task of a run that is about to be cancelled. The caller holds Dispatcher.mu.
+func (a *Alerts) freeze(id string, until time.Time) {
+	if a.frozen == nil {
+		a.frozen = map[string]bool{}
 	}
-	a.held[id], a.heldUntil = true, until
+	a.frozen[id], a.frozenUntil = true, until
 }
 
 // Alert makes those of the tasks watch their relatives that this balancer holds, and returns the others. It blocks
@@ -127,7 +127,7 @@ func (a *Alerts) recall(ctx context.Context, ids []string) (first []string, err 
 	first = ids[:min(len(ids), room)]
 	var cold []string
 	for _, id := range first {
-		if _, warm := d.state.Find(id); !warm && d.state.Cold() > 0 && !a.held[id] {
+		if _, warm := d.state.Find(id); !warm && d.state.Cold() > 0 && !a.frozen[id] {
 			cold = append(cold, id)
 		}
 	}
@@ -147,7 +147,7 @@ func (a *Alerts) alertWarm(ids []string) (alerted, others []string, _ *group) {
 	_, names := d.state.Dormancy.AlertRoom()
 	for _, id := range ids {
 		ref, warm := d.state.Find(id)
-		if !warm || a.held[id] || d.health.err != nil || !d.state.Dormancy.Alert(ref) {
+		if !warm || a.frozen[id] || d.health.err != nil || !d.state.Dormancy.Alert(ref) {
 			others = append(others, id)
 			continue
 		}

@@ -166,7 +166,7 @@ func TestDormancy_AllAreHeldForABulkCancel_NoneStarts(t *testing.T) {
 	withDormantApproval(t, func(t *testing.T, f approval) {
 		ids := []string{f.ask, "p", f.undo}
 		stored, err := f.store.GetMany(t.Context(), ids)
-		if err = errors.Join(err, f.d.HoldTasks(t.Context(), stored)); err != nil {
+		if err = errors.Join(err, f.d.FreezeTasks(t.Context(), stored)); err != nil {
 			t.Fatal(err)
 		}
 		for _, id := range ids {

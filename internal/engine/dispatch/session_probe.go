@@ -5,7 +5,7 @@ import "time"
 func (s *session) Probe(number uint64) {
 	s.d.mu.Lock()
 	defer s.d.mu.Unlock()
-	s.heldProbe = number
+	s.openProbe = number
 	s.answerProbe(s.d.now())
 }
 
@@ -15,7 +15,7 @@ func (s *session) Probe(number uint64) {
 // balancer may have given the tasks to a different worker. The caller holds d.mu.
 func (s *session) answerProbe(now time.Time) {
 	d := s.d
-	if s.heldProbe == 0 || d.shared() && d.opt.Peers.OutOfContact() {
+	if s.openProbe == 0 || d.shared() && d.opt.Peers.OutOfContact() {
 		return
 	}
 	// If the dispatcher's timer is late, as after a pause of the process, some assignments may have timed out without
@@ -25,8 +25,8 @@ func (s *session) answerProbe(now time.Time) {
 	if missedTicks || justResumed && s.core.HoldsForeign() {
 		return
 	}
-	s.putProbe(s.heldProbe)
-	s.heldProbe = 0
+	s.putProbe(s.openProbe)
+	s.openProbe = 0
 }
 
 func (o *sendQueue) putProbe(number uint64) {

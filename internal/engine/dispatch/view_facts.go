@@ -50,8 +50,8 @@ func (v Facts) Workers() ([]HungHandlers, []crashloop.Loop) {
 	return v.d.state.Pools.HungHandlers(now, problem.MaxOfAKind+1), v.d.sessions.loops.Loops(now)
 }
 
-// HeldForMemory returns a fact for each function whose further attempts wait for memory.
-func (v Facts) HeldForMemory() []problem.Fact {
+// BlockedForMemory returns a fact for each function whose further attempts wait for memory.
+func (v Facts) BlockedForMemory() []problem.Fact {
 	v.d.mu.Lock()
 	defer v.d.mu.Unlock()
 	return v.d.runs.memoryStalls()

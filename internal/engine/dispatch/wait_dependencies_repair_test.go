@@ -126,7 +126,7 @@ func TestAfter_RetryWouldCloseACycleThroughAnotherFunction_TaskKeepsItsPlace(t *
 			if r, _ := d.Task(t.Context(), "last"); !r.Waiting() {
 				t.Fatalf("without a cycle, last is %v", r.State)
 			}
-			_ = d.HoldTasks(t.Context(), []task.Record{{Task: task.Task{ID: "between"}}}) // so it misses the failure
+			_ = d.FreezeTasks(t.Context(), []task.Record{{Task: task.Task{ID: "between"}}}) // so it misses the failure
 			failNode(t, d, "step", "")
 			retryNode(t, d, "first")
 			time.Sleep(5 * time.Second)
@@ -137,7 +137,7 @@ func TestAfter_RetryWouldCloseACycleThroughAnotherFunction_TaskKeepsItsPlace(t *
 				wantCause(t, d, "last", "between", "DEPENDENCY_MISSING")
 				return
 			}
-			time.Sleep(HoldTime)
+			time.Sleep(FreezeTime)
 			runNode(t, d, "between")
 			wantInputs(t, runNode(t, d, "step"), "between")
 		})
@@ -149,7 +149,7 @@ func TestAfter_RetryWouldCloseACycleInAnyLine_TaskKeepsItsPlace(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			d := open(t, Options{Store: memory.New(), FileLimits: map[string]task.FunctionLimits{"step": limits}})
 			enqueueGraph(t, d, ofFunction("step", dependent("first")), dependent("between", "first"), ofFunction("step", dependent("last", "between")))
-			_ = d.HoldTasks(t.Context(), []task.Record{{Task: task.Task{ID: "between"}}}) // so it misses the failure
+			_ = d.FreezeTasks(t.Context(), []task.Record{{Task: task.Task{ID: "between"}}}) // so it misses the failure
 			time.Sleep(time.Second)
 			failNode(t, d, "step", "")
 			retryNode(t, d, "first")
@@ -157,7 +157,7 @@ func TestAfter_RetryWouldCloseACycleInAnyLine_TaskKeepsItsPlace(t *testing.T) {
 			if a := runNode(t, d, "step"); a.TaskID != "first" {
 				t.Errorf("%s runs", a.TaskID)
 			}
-			time.Sleep(HoldTime)
+			time.Sleep(FreezeTime)
 			runNode(t, d, "between")
 			wantInputs(t, runNode(t, d, "step"), "between")
 		})
@@ -179,17 +179,17 @@ func TestAfter_OlderTaskOfItsKeyIsCancelledByItsDependency_HeldTaskStartsAtOnce(
 	})
 }
 
-func TestHoldTasks_OthersAreCancelled_HeldOnesStartOnlyAfterTheHold(t *testing.T) {
+func TestFreezeTasks_OthersAreCancelled_FrozenOnesStartOnlyAfterTheFreeze(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := open(t, Options{Store: memory.New(), FileLimits: map[string]task.FunctionLimits{"step": {KeyOrder: task.StrictOrder}}})
 		enqueueGraph(t, d, ofFunction("step", dependent("first")), ofFunction("step", dependent("second")), alwaysAfter("join", "first"))
 		held := []task.Record{{Task: task.Task{ID: "second"}}, {Task: task.Task{ID: "join"}}}
-		_ = d.HoldTasks(t.Context(), held)
+		_ = d.FreezeTasks(t.Context(), held)
 		if _, err := d.CancelTask(t.Context(), "first"); err != nil {
 			t.Fatal(err)
 		}
 		for _, want := range []task.State{task.Scheduled, task.Queued} {
-			time.Sleep(HoldTime - time.Second)
+			time.Sleep(FreezeTime - time.Second)
 			for _, h := range held {
 				if r, _ := d.Task(t.Context(), h.ID); r.State != want {
 					t.Errorf("%s is %v, want %v", h.ID, r.State, want)

@@ -75,9 +75,9 @@ func TestPipes_FullOfSlowCallers_HoldTheWorkerUntilOneHasRead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		all := NewPipes(limitedAccount())
 		pipes, began := fillUntilHeld(t, all), time.Now()
-		time.AfterFunc(HoldLimit-time.Second, func() { takeAll(pipes[0]) })
+		time.AfterFunc(BrakeLimit-time.Second, func() { takeAll(pipes[0]) })
 		all.AwaitRoom(t.Context())
-		if waited := time.Since(began); waited != HoldLimit-time.Second || slices.ContainsFunc(pipes, isBroken) {
+		if waited := time.Since(began); waited != BrakeLimit-time.Second || slices.ContainsFunc(pipes, isBroken) {
 			t.Errorf("the worker has waited for %v, or a pipe is broken", waited)
 		}
 	})
@@ -93,7 +93,7 @@ func TestPipes_WorkerIsHeldForTheLimit_BreakOnlyCallersThatTookNothing(t *testin
 			pipes[0].Sent()
 		})
 		all.AwaitRoom(t.Context())
-		if held := a.Usage()[account.Pieces]; time.Since(began) != HoldLimit || held > testLimit/4 {
+		if held := a.Usage()[account.Pieces]; time.Since(began) != BrakeLimit || held > testLimit/4 {
 			t.Errorf("after %v the pipes hold %d bytes", time.Since(began), held)
 		}
 		if isBroken(pipes[0]) || !errors.Is(pipes[1].Err(), ErrStalled) || isBroken(pipes[len(pipes)-1]) {
@@ -175,7 +175,7 @@ func TestPipes_AllCallersReadWhileAWorkerWaits_NoneBreaks(t *testing.T) {
 		a.Set(account.Tasks, testLimit) // so that reading does not end the wait
 		go all.AwaitRoom(t.Context())
 		for range 3 {
-			time.Sleep(HoldLimit * 2 / 3)
+			time.Sleep(BrakeLimit * 2 / 3)
 			for _, p := range pipes {
 				p.Next(0)
 				p.Sent()

@@ -125,11 +125,11 @@ type Tracker struct {
 // waiter is a waiting task with its subscriptions.
 type waiter struct {
 	Task
-	open  []*dependency // by index; nil where there is no subscription
-	left  int           // how many of them are not nil
-	held  time.Time     // it gets no outcome before then; see Hold
-	role  Role          // for a Parent, Enqueued is task.Parent.Enqueued
-	early bool          // it may be part of a cycle; see markEarly
+	open        []*dependency // by index; nil where there is no subscription
+	left        int           // how many of them are not nil
+	frozenUntil time.Time     // it gets no outcome before then; see Freeze
+	role        Role          // for a Parent, Enqueued is task.Parent.Enqueued
+	early       bool          // it may be part of a cycle; see markEarly
 	// inCycle is since when searches have found it in a cycle, and cycleChild is the path.child of that cycle.
 	// Only BreakCycles uses them.
 	inCycle    time.Time
@@ -237,14 +237,14 @@ func (t *Tracker) removeLocked(key waiterKey) {
 	}
 }
 
-// Hold gives a task no outcome before the given time; a sweep finds them afterwards. It ignores an
+// Freeze gives a task no outcome before the given time; a sweep finds them afterwards. It ignores an
 // unknown key.
-func (t *Tracker) Hold(key uint64, until time.Time) {
+func (t *Tracker) Freeze(key uint64, until time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, role := range [...]Role{Dependency, Child} {
 		if w := t.waiters[waiterKey{key, role}]; w != nil {
-			w.held = until
+			w.frozenUntil = until
 		}
 	}
 }
@@ -356,7 +356,7 @@ func (t *Tracker) end(resolved []Resolution, d *dependency, f finding, budget *C
 	for _, s := range d.subscribers {
 		var e *task.Ending
 		switch w := s.waiter; {
-		case !s.live() || s.since >= f.read || !w.held.IsZero() && time.Now().Before(w.held):
+		case !s.live() || s.since >= f.read || !w.frozenUntil.IsZero() && time.Now().Before(w.frozenUntil):
 			continue
 		case f.lacks(w.role, w.Owner, w.Enqueued):
 			e = once(&missing, func() *task.Ending { return task.MissingEnding(d.id) })

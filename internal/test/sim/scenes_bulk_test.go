@@ -38,7 +38,7 @@ func TestCancelAll_TakesLongerThanAHold_NoSelectedTaskStarts(t *testing.T) {
 
 		s.check(err)
 		b.store.lag.Store(0)
-		if took := time.Since(began); took < dispatch.HoldTime+10*time.Second {
+		if took := time.Since(began); took < dispatch.FreezeTime+10*time.Second {
 			s.Fatalf("the calls took only %v", took)
 		}
 		if runs := s.runsOf(line[1].ID); runs > 0 || done.Changed != tasks {

@@ -17,9 +17,9 @@ func holdSelected(t *testing.T, r *coldRig) {
 	for n := 1; n < firstUnselected; n++ {
 		id, until := r.task(n, "").ID, r.now.Add(time.Minute)
 		if ref, warm := r.s.Find(id); warm {
-			r.s.HoldForCancel(r.now, ref, until)
+			r.s.FreezeForCancel(r.now, ref, until)
 		} else {
-			r.s.Pager.HoldStored(must(r.store.Get(t.Context(), id)), until)
+			r.s.Pager.FreezeStored(must(r.store.Get(t.Context(), id)), until)
 		}
 	}
 }
@@ -32,7 +32,7 @@ func TestColdLines_BulkCancelIsDisturbed_OthersStartWithoutAWait(t *testing.T) {
 			other := must(r.store.Get(t.Context(), r.task(firstUnselected, "").ID))
 			other.ID = "other"
 			other.Journal.ID++
-			r.s.Pager.HoldStored(other, r.now.Add(time.Minute))
+			r.s.Pager.FreezeStored(other, r.now.Add(time.Minute))
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

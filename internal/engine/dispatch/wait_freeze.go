@@ -7,27 +7,27 @@ import (
 	"reparto/internal/core/task"
 )
 
-// HoldTime is how long HoldTasks holds a task, in case its cancellation never comes.
-const HoldTime = 2 * time.Minute
+// FreezeTime is how long FreezeTasks freezes a task, in case its cancellation never comes.
+const FreezeTime = 2 * time.Minute
 
-// HoldTasks keeps tasks that are about to be cancelled from being released by the end of others: of
+// FreezeTasks keeps tasks that are about to be cancelled from being released by the end of others: of
 // their dependencies, or of earlier ones of their keys. It ignores the tasks of other balancers.
-func (d *Dispatcher) HoldTasks(ctx context.Context, tasks []task.Record) error {
+func (d *Dispatcher) FreezeTasks(ctx context.Context, tasks []task.Record) error {
 	var others []string
-	holdWarm := func(id string) bool {
+	freezeWarm := func(id string) bool {
 		ref, warm := d.state.Find(id)
 		if warm {
-			d.state.HoldForCancel(d.now(), ref, d.now().Add(HoldTime))
-			d.waits.Hold(waitKey(ref), time.Now().Add(HoldTime))
+			d.state.FreezeForCancel(d.now(), ref, d.now().Add(FreezeTime))
+			d.waits.Freeze(waitKey(ref), time.Now().Add(FreezeTime))
 			if run, _ := d.state.RunInfo(ref); run.Open > 0 || run.Parent.CleanUp {
-				d.alerts.hold(id, time.Now().Add(HoldTime))
+				d.alerts.freeze(id, time.Now().Add(FreezeTime))
 			}
 		}
 		return warm
 	}
 	d.mu.Lock()
 	for i := range tasks {
-		if !holdWarm(tasks[i].ID) && d.state.Cold() > 0 {
+		if !freezeWarm(tasks[i].ID) && d.state.Cold() > 0 {
 			others = append(others, tasks[i].ID)
 		}
 	}
@@ -43,10 +43,10 @@ func (d *Dispatcher) HoldTasks(ctx context.Context, tasks []task.Record) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for i := range stored {
-		if !holdWarm(stored[i].ID) {
-			d.state.Pager.HoldStored(&stored[i], d.now().Add(HoldTime))
+		if !freezeWarm(stored[i].ID) {
+			d.state.Pager.FreezeStored(&stored[i], d.now().Add(FreezeTime))
 			if run := stored[i].Run(); run.Dormant && (run.Open > 0 || run.Parent.CleanUp) {
-				d.alerts.hold(stored[i].ID, time.Now().Add(HoldTime))
+				d.alerts.freeze(stored[i].ID, time.Now().Add(FreezeTime))
 			}
 		}
 	}

@@ -13,14 +13,14 @@ import (
 func wantHeld(t *testing.T, d *Dispatcher, id, awaited string) {
 	t.Helper()
 	ses := attach(t, d, "w", 5, "f")
-	if err := d.HoldTasks(t.Context(), []task.Record{{Task: task.Task{ID: id}}}); err != nil {
+	if err := d.FreezeTasks(t.Context(), []task.Record{{Task: task.Task{ID: id}}}); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := d.CancelTask(t.Context(), awaited); err != nil {
 		t.Fatal(err)
 	}
 	for _, want := range [][]string{nil, {id}} {
-		if ids := startsWithin(t, ses, HoldTime*3/4); !slices.Equal(ids, want) {
+		if ids := startsWithin(t, ses, FreezeTime*3/4); !slices.Equal(ids, want) {
 			t.Fatalf("these tasks have started: %v; want %v", ids, want)
 		}
 		checkInvariants(t, d)
@@ -33,13 +33,13 @@ func waitingJoin(after string) task.Task {
 	return join
 }
 
-func TestHoldTasks_JoinIsAdopted_StartsOnlyAfterTheHold(t *testing.T) {
+func TestFreezeTasks_JoinIsAdopted_StartsOnlyAfterTheFreeze(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		wantHeld(t, adoptBehindBallast(t, latestOnly, waitingJoin("0-0")), "join", "0-0")
 	})
 }
 
-func TestHoldTasks_TaskWaitsForAnOlderTask_StartsOnlyAfterTheHold(t *testing.T) {
+func TestFreezeTasks_TaskWaitsForAnOlderTask_StartsOnlyAfterTheFreeze(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := open(t, Options{Store: memory.New(), FileLimits: map[string]task.FunctionLimits{"f": latestOnly}})
 		newer := requestFor("k", "new")

@@ -10,20 +10,20 @@ import (
 	"reparto/internal/engine/mail"
 )
 
-// holdTasks asks a balancer to hold the tasks with these IDs; see dispatch.Dispatcher.HoldTasks.
-var holdTasks = mail.ReleasedTopic[[]string, bool]("hold-tasks", mail.InlineJSON)
+// freezeTasks asks a balancer to freeze the tasks with these IDs; see dispatch.Dispatcher.FreezeTasks.
+var freezeTasks = mail.ReleasedTopic[[]string, bool]("hold-tasks", mail.InlineJSON)
 
-func (c *Cluster) holdForPeer(ctx context.Context, ids []string) (bool, error) {
+func (c *Cluster) freezeForPeer(ctx context.Context, ids []string) (bool, error) {
 	tasks := make([]task.Record, len(ids))
 	for i, id := range ids {
 		tasks[i].ID = id
 	}
-	return true, c.local.HoldTasks(ctx, tasks)
+	return true, c.local.FreezeTasks(ctx, tasks)
 }
 
-// HoldTasks is like the dispatcher's, but also for the tasks of other balancers, unless these are too
+// FreezeTasks is like the dispatcher's, but also for the tasks of other balancers, unless these are too
 // old for it. It returns a *dispatch.StoreError if one does not answer in time.
-func (b *Backend) HoldTasks(ctx context.Context, tasks []task.Record) error {
+func (b *Backend) FreezeTasks(ctx context.Context, tasks []task.Record) error {
 	ids := map[uint32][]string{}
 	for i := range tasks {
 		if held, _ := b.c.journalState(tasks[i].Journal.ID); !held {
@@ -31,9 +31,9 @@ func (b *Backend) HoldTasks(ctx context.Context, tasks []task.Record) error {
 		}
 	}
 	for _, journal := range slices.Sorted(maps.Keys(ids)) {
-		if _, err := holdTasks.Ask(ctx, b.c.mail, journal, ids[journal]); err != nil {
+		if _, err := freezeTasks.Ask(ctx, b.c.mail, journal, ids[journal]); err != nil {
 			return b.AskFailed(fmt.Errorf("balancer %s holds some of the tasks: %w; ask again", b.c.holderName(journal), err))
 		}
 	}
-	return b.Dispatcher.HoldTasks(ctx, tasks)
+	return b.Dispatcher.FreezeTasks(ctx, tasks)
 }

@@ -122,7 +122,7 @@ func (s *Tasks) cancelPage(ctx context.Context, q task.Query, token string) (*pb
 
 // holdRenewal is how often a long bulk cancel holds its remaining tasks again. Its calls share no state, so a
 // call does that if the clock passes a multiple of this time meanwhile.
-const holdRenewal = dispatch.HoldTime / 4
+const holdRenewal = dispatch.FreezeTime / 4
 
 // holdRest holds the tasks of all pages from token on.
 func (s *Tasks) holdRest(ctx context.Context, q task.Query, token string) error {
@@ -145,14 +145,14 @@ func (s *Tasks) hold(ctx context.Context, tasks []task.Record) error {
 	var waiting []task.Record
 	for i := range tasks {
 		r := &tasks[i]
-		dueOrHeld := time.Until(r.Due) < dispatch.HoldTime+clockSkew
+		dueOrHeld := time.Until(r.Due) < dispatch.FreezeTime+clockSkew
 		forItsKey := r.State == task.Scheduled && (dueOrHeld || s.backend.LineKind(r.Function) != task.NoLine)
 		if r.Waiting() || r.AwaitsChildren() || forItsKey {
 			waiting = append(waiting, *r)
 		}
 	}
 	for some := range slices.Chunk(waiting, maxPage) {
-		if err := s.backend.HoldTasks(ctx, some); err != nil {
+		if err := s.backend.FreezeTasks(ctx, some); err != nil {
 			return err
 		}
 	}

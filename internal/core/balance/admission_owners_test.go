@@ -16,7 +16,7 @@ func ownedTask(owner, id string, bytes int) *task.Task {
 
 func wantFull(t *testing.T, s *State, tk *task.Task, message string) {
 	t.Helper()
-	_, err := s.Submit(start, tk)
+	_, _, err := s.Submit(start, tk)
 	if full, ok := errors.AsType[*QueueFullError](err); !ok || full.Error() != "the queue is full: at most "+message {
 		t.Errorf("%v, want at most %s", err, message)
 	}

@@ -10,35 +10,36 @@ import (
 // Submit accepts a task, or returns ErrDraining, ErrNoWorker, ErrIDConflict, a *LimitError,
 // a *KeyInUseError or a *QueueFullError. The task must be valid, and its ID new unless the client chose it
 // (OwnID) or the task is durable. If a client repeats a task with the same ID and
-// content, Submit returns the Ref of the existing task; if that one has finished,
+// content, Submit returns the Ref of the existing task, and joined is true; if that task has finished,
 // Finish follows at once. A submitted task with FreshID never joins an existing one,
 // and its outcome is not kept.
 //
 // If a worker is free, the next one in the ring gets the task at once, with the effect Assign. Otherwise the task
 // waits in the queue of its function.
-func (s *State) Submit(now time.Time, t *task.Task) (Ref, error) {
+func (s *State) Submit(now time.Time, t *task.Task) (_ Ref, joined bool, _ error) {
 	named := t.OwnID || t.Durable != nil
 	if named {
 		if e := s.tasks.byID[t.ID]; e != nil && !s.tasks.dropIfExpired(now, e) {
 			defer s.assignReopened(now)
-			return s.joinExisting(e, t)
+			ref, err := s.joinExisting(e, t)
+			return ref, err == nil, err
 		}
 	}
 	if s.draining && t.Parent() == nil { // a running task may need its child to come to an end
-		return Ref{}, ErrDraining
+		return Ref{}, false, ErrDraining
 	}
 	f := s.functions[t.Function]
 	if err := s.admission.keepFirst(f, t); err != nil {
-		return Ref{}, err
+		return Ref{}, false, err
 	}
 	awaitsWorker := t.FailFast && !s.Offered(t.Function)
 	if awaitsWorker && !now.Before(s.sessions.expected.until) {
-		return Ref{}, s.Pools.refused(now, t, f, ErrNoWorker)
+		return Ref{}, false, s.Pools.refused(now, t, f, ErrNoWorker)
 	}
 	bytes := t.Bytes()
 	free := s.freeSession(f, t)
 	if err := s.admission.check(now, t, f, bytes, free); err != nil {
-		return Ref{}, s.Pools.refused(now, t, f, err)
+		return Ref{}, false, s.Pools.refused(now, t, f, err)
 	}
 	if f == nil {
 		f = s.function(t.Function)
@@ -58,7 +59,7 @@ func (s *State) Submit(now time.Time, t *task.Task) (Ref, error) {
 		s.KeepLatest.join(now, e)
 		s.overdue(now, e) // before it can replace another task
 		s.assignWaiting(now, f)
-		return e.ref, nil
+		return e.ref, false, nil
 	}
 	s.counts.bytes += bytes
 	e.due = now
@@ -67,7 +68,7 @@ func (s *State) Submit(now time.Time, t *task.Task) (Ref, error) {
 		s.assignUnqueued(now, e, free)
 		s.KeepLatest.started(now, e)
 		s.assignReopened(now)
-		return e.ref, nil
+		return e.ref, false, nil
 	}
 	if awaitsWorker {
 		s.sessions.expected.tasks = append(s.sessions.expected.tasks, e.ref)
@@ -75,7 +76,7 @@ func (s *State) Submit(now time.Time, t *task.Task) (Ref, error) {
 	s.enqueue(e)
 	s.supersede(now, e)
 	s.assignWaiting(now, f)
-	return e.ref, nil
+	return e.ref, false, nil
 }
 
 // addEntry puts an accepted task into the tables, and counts it against its owner's quota. bytes is t.Bytes().

@@ -43,7 +43,7 @@ func TestQueueLimits_LimitValues(t *testing.T) {
 		s := New(c.opt)
 		var last Ref
 		for _, k := range c.fits {
-			ref, err := s.Submit(start, k)
+			ref, _, err := s.Submit(start, k)
 			if err != nil {
 				t.Errorf("%s: %s was refused: %v", name, k.ID, err)
 			}
@@ -70,7 +70,7 @@ func TestQueueLimits_LimitValues(t *testing.T) {
 }
 
 func submitError(s *State, k *task.Task) error {
-	_, err := s.Submit(start, k)
+	_, _, err := s.Submit(start, k)
 	return err
 }
 
@@ -124,7 +124,7 @@ func TestKeptOutcome_AfterKeepFor_IsDropped(t *testing.T) {
 	own := newTask("own", 10)
 	own.Metadata = map[string]string{"k": "v"}
 	own.OwnID, own.Deadline, own.Fingerprint = true, start.Add(time.Hour), task.Fingerprint("1")
-	ref, err := s.Submit(start, own)
+	ref, _, err := s.Submit(start, own)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -134,7 +134,7 @@ func TestKeptOutcome_AfterKeepFor_IsDropped(t *testing.T) {
 		t.Error("what went in is held, though the outcome alone is wanted")
 	}
 	s.Tick(start.Add(time.Minute - 1))
-	again, err := s.Submit(start.Add(time.Minute-1), own)
+	again, _, err := s.Submit(start.Add(time.Minute-1), own)
 	if effects := s.Take(); err != nil || again != ref || len(effects) != 1 || effects[0].Kind != Finish || string(effects[0].Outcome.Result) != "out" {
 		t.Errorf("just before a minute: %v, %+v", err, effects)
 	}
@@ -145,7 +145,7 @@ func TestKeptOutcome_AfterKeepFor_IsDropped(t *testing.T) {
 	if _, ok := s.NextDeadline(); ok || len(s.tasks.byID) > 0 {
 		t.Error("it is still kept after a minute")
 	}
-	if again, err = s.Submit(start.Add(time.Minute), own); err != nil || again == ref {
+	if again, _, err = s.Submit(start.Add(time.Minute), own); err != nil || again == ref {
 		t.Errorf("after a minute it did not run anew: %v", err)
 	}
 }
@@ -196,9 +196,9 @@ func TestKeptOutcome_TooLarge_IsDropped(t *testing.T) {
 // the tables.
 func TestRef_ReusedIndex_IsInvalid(t *testing.T) {
 	s := New(Options{})
-	old, _ := s.Submit(start, newTask("1", 0))
+	old, _, _ := s.Submit(start, newTask("1", 0))
 	s.Cancel(start, old, task.CancelClientGone)
-	young, _ := s.Submit(start, newTask("2", 0))
+	young, _, _ := s.Submit(start, newTask("2", 0))
 	if young.Index != old.Index {
 		t.Fatalf("index %d was not used again, but %d", old.Index, young.Index)
 	}

@@ -189,7 +189,7 @@ func failOnce(t *testing.T, f task.Failure) (*State, Ref) {
 	t.Helper()
 	s := New(Options{})
 	ses := s.Join(start, Registration{WorkerID: "w1", Slots: 1, Functions: []string{"f"}})
-	ref, err := s.Submit(start, &task.Task{
+	ref, _, err := s.Submit(start, &task.Task{
 		ID: "t1", Function: "f", Deadline: start.Add(20 * time.Second), MaxAttempts: 5,
 		Durable: &task.Durable{Backoff: task.Backoff{Initial: 10 * time.Minute, Maximum: time.Hour}},
 	})

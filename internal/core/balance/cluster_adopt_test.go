@@ -24,7 +24,7 @@ func TestAdoption_PagesInAnyOrder_TasksAreInOrderOfAge(t *testing.T) {
 		if at := start.Add(time.Duration(i) * time.Second); i%3 == 0 {
 			own := *report(time.Hour)
 			own.ID, own.Deadline = fmt.Sprintf("t%03d", i), start.Add(time.Hour)
-			if _, err := s.Submit(at, &own); err != nil {
+			if _, _, err := s.Submit(at, &own); err != nil {
 				t.Fatal(err)
 			}
 		} else {
@@ -62,7 +62,7 @@ func TestAdoption_PagesInAnyOrder_TasksAreInOrderOfAge(t *testing.T) {
 func TestAdoption_RepeatedPage_AddsOnlyWhatIsMissing(t *testing.T) {
 	s := New(Options{})
 	live := &task.Task{ID: "live", OwnID: true, Function: "f", Deadline: start.Add(time.Minute), MaxAttempts: 1}
-	ref, err := s.Submit(start, live)
+	ref, _, err := s.Submit(start, live)
 	if err != nil {
 		t.Fatal(err)
 	}

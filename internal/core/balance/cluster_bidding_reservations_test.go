@@ -49,7 +49,7 @@ func (a *auction) step() {
 		a.now = a.now.Add(ReservationTime / 3)
 		a.Tick(a.now)
 	case n < 9:
-		_, _ = a.Submit(a.now, a.task())
+		_, _, _ = a.Submit(a.now, a.task())
 	case n < 12:
 		t, released := a.task(), map[string]int{}
 		for _, o := range a.Offers() {

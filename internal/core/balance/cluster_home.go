@@ -18,15 +18,15 @@ func (s *State) Presence(name string) (tasks, sessions int) {
 // SubmitToHome is like Submit, for a durable task whose function has its home here: this balancer manages all durable
 // tasks of that function for the whole cluster. No other balancer could accept the task, so SubmitToHome accepts it
 // even after Shutdown. The task is stored in the given node journal (a balancer's share of the shared store).
-func (s *State) SubmitToHome(now time.Time, t *task.Task, journal uint32) (Ref, error) {
-	draining, before := s.draining, s.Accepted()
+func (s *State) SubmitToHome(now time.Time, t *task.Task, journal uint32) (_ Ref, joined bool, _ error) {
+	draining := s.draining
 	s.draining = false
-	ref, err := s.Submit(now, t)
+	ref, joined, err := s.Submit(now, t)
 	s.draining = draining
-	if err == nil && s.Accepted() != before {
+	if err == nil && !joined {
 		s.SetJournal(ref, journal)
 	}
-	return ref, err
+	return ref, joined, err
 }
 
 // SetJournal chooses the node journal (a balancer's share of the shared store) to which a durable task is written. Call

@@ -17,13 +17,13 @@ func TestSubmitToHome_HandedOverAtOnce_NamesTheJournalOfTheHome(t *testing.T) {
 		}
 	}
 	const own, home = 0, 7
-	if _, err := s.Submit(now, newTask("before", "plain")); err != nil {
+	if _, _, err := s.Submit(now, newTask("before", "plain")); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := s.SubmitToHome(now, newTask("at-home", "limited"), home); err != nil {
+	if _, _, err := s.SubmitToHome(now, newTask("at-home", "limited"), home); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := s.Submit(now, newTask("after", "plain")); err != nil {
+	if _, _, err := s.Submit(now, newTask("after", "plain")); err != nil {
 		t.Fatal(err)
 	}
 	var got []uint32

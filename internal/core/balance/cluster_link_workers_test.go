@@ -25,10 +25,9 @@ func (n *node) submit() {
 	if n.net.rng.IntN(3) == 0 {
 		t.Durable = &task.Durable{TTL: time.Hour, Retention: time.Minute}
 	}
-	before := n.s.Accepted()
-	ref, err := n.s.Submit(n.net.now, t)
+	ref, joined, err := n.s.Submit(n.net.now, t)
 	n.net.note("%s: submit %s: %v", n.name, t.ID, err)
-	if err == nil && n.s.Accepted() > before {
+	if err == nil && !joined {
 		n.waiting[ref] = t.ID
 		*n.s.Waiter(ref) = Waiter{Receiver: n}
 	}

@@ -9,7 +9,7 @@ import (
 
 func TestSharedPeer_IsLost_CountsOnlyIfTheTaskMayBeTheCause(t *testing.T) {
 	s, now := New(Options{MaxLost: 10}), time.Unix(1, 0)
-	ref, err := s.Submit(now, &task.Task{ID: "t", Function: "f", MaxAttempts: 1, Deadline: now.Add(time.Hour)})
+	ref, _, err := s.Submit(now, &task.Task{ID: "t", Function: "f", MaxAttempts: 1, Deadline: now.Add(time.Hour)})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -102,7 +102,7 @@ func TestKeepLatest_SubmittedTaskOvertakesAColdOne_OutlivesItsCaller(t *testing.
 
 func TestKeepLatest_NewerTaskIsRefusedByTheStore_OvertakesNone(t *testing.T) {
 	r, older := newOvertakingRig(t, ordinaryTask)
-	must(r.s.Submit(r.now, r.task(1, "k")))
+	must(r.s.submitAny(r.now, r.task(1, "k")))
 	r.step()
 	r.beginWrite()
 	r.applyWrite()

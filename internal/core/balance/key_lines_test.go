@@ -356,7 +356,7 @@ func benchmarkRounds(b *testing.B, l task.FunctionLimits) {
 	var results []Result
 	b.ReportAllocs()
 	for i := 0; b.Loop(); i++ {
-		if _, err := s.Submit(now, &tasks[i%len(tasks)]); err != nil {
+		if _, _, err := s.Submit(now, &tasks[i%len(tasks)]); err != nil {
 			b.Fatal(err)
 		}
 		if now = now.Add(time.Microsecond); (i+1)%len(tasks) != 0 {

@@ -99,7 +99,7 @@ func newGrown(tb testing.TB, sh shape) *grownCycle {
 	}
 	for i := range sh.orphans {
 		t := &task.Task{ID: fmt.Sprintf("o%d", i), Function: fmt.Sprintf("orphan%d", i), MaxAttempts: 3, Deadline: g.now.Add(24 * time.Hour)}
-		if _, err := g.s.Submit(g.now, t); err != nil {
+		if _, _, err := g.s.Submit(g.now, t); err != nil {
 			tb.Fatal(err)
 		}
 	}
@@ -129,7 +129,7 @@ func (g *grownCycle) submit(tb testing.TB) {
 		t := &g.tasks[g.next]
 		g.next = (g.next + 1) % len(g.tasks)
 		t.Deadline = g.now.Add(g.timeout())
-		if _, err := g.s.Submit(g.now, t); err == nil {
+		if _, _, err := g.s.Submit(g.now, t); err == nil {
 			break
 		} else if err != ErrIDConflict { // the task that had this ID before still waits
 			tb.Fatal(err)

@@ -146,7 +146,7 @@ func (x *schedule) submit() {
 	if x.pick(3) == 0 {
 		t.AttemptTimeout = time.Duration(1+x.pick(300)) * time.Millisecond
 	}
-	ref, err := x.s.Submit(x.model.now, t)
+	ref, _, err := x.s.Submit(x.model.now, t)
 	x.note("submit %s function=%s bytes=%d: %v", t.ID, t.Function, len(t.Payload), err)
 	x.model.submit(t, ref, err)
 }

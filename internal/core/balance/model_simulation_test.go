@@ -66,7 +66,7 @@ func TestRing_RandomFacts_FreeSessionsGetEqualShares(t *testing.T) {
 					others = slices.Delete(others, k, k+1)
 				}
 			}
-			if _, err := s.Submit(now, &task.Task{ID: fmt.Sprint(i), Function: "f", Deadline: now.Add(time.Hour), MaxAttempts: 1}); err != nil {
+			if _, _, err := s.Submit(now, &task.Task{ID: fmt.Sprint(i), Function: "f", Deadline: now.Add(time.Hour), MaxAttempts: 1}); err != nil {
 				t.Fatal(err)
 			}
 			for _, e := range s.Take() {

@@ -195,7 +195,7 @@ func TestCold_OneFunctionHasMoreOwnersThanShelves_OthersKeepTheHeadroom(t *testi
 		for n := range 400 {
 			tk := r.task(n, "")
 			tk.Owner, tk.Durable.RunAt = fmt.Sprint(n%24), r.now.Add(delay)
-			_, _ = r.s.Submit(r.now, tk) // the last ones don't fit
+			_, _, _ = r.s.Submit(r.now, tk) // the last ones don't fit
 			r.advance(time.Millisecond)
 		}
 		if err := r.s.admission.checkDurableLimits(r.task(0, ""), nil); err != nil || r.s.Warm() < 64 {

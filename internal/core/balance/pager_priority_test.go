@@ -131,7 +131,7 @@ func TestOverflow_TaskStaysWarm_IsNotParkedUntilItsWrite(t *testing.T) {
 	for name, queue := range map[string]func(*coldRig, *task.Task){
 		"it expires soon": func(r *coldRig, tk *task.Task) {
 			tk.Deadline = r.now.Add(time.Second)
-			must(r.s.Submit(r.now, tk))
+			must(r.s.submitAny(r.now, tk))
 		},
 		"its last attempt may still answer": func(r *coldRig, tk *task.Task) {
 			tk.AttemptTimeout, tk.Durable.Backoff.Initial = time.Second, time.Minute

@@ -291,7 +291,7 @@ func (r *coldRig) task(n int, key string) *task.Task {
 
 func (r *coldRig) enqueue(t *task.Task) {
 	r.t.Helper()
-	if _, err := r.s.Submit(r.now, t); err != nil {
+	if _, _, err := r.s.Submit(r.now, t); err != nil {
 		r.t.Fatal(err)
 	}
 	r.now = r.now.Add(time.Microsecond)

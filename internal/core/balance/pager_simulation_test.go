@@ -37,7 +37,7 @@ func (r *coldRig) act(rng *rand.Rand, tasks *int) (refusals []error) {
 	case n < 25:
 		for range 1 + rng.IntN(4) {
 			*tasks++
-			_, err := r.s.Submit(r.now, r.randomTask(rng, *tasks, "", "k", "k", "l"))
+			_, _, err := r.s.Submit(r.now, r.randomTask(rng, *tasks, "", "k", "k", "l"))
 			refusals = append(refusals, err)
 		}
 	case n < 75 && len(r.running) > 0:
@@ -122,7 +122,7 @@ func (c *coldChaos) submit() {
 		c.tasks = append(c.tasks, t)
 	}
 	if !c.s.Writes.storeDown {
-		_, _ = c.s.Submit(c.now, t) // a refused task is not acknowledged
+		_, _, _ = c.s.Submit(c.now, t) // a refused task is not acknowledged
 	}
 }
 

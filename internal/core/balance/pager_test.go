@@ -78,7 +78,7 @@ func TestCold_EachTaskHasItsOwnFunction_IsRefusedWhenMemoryIsFull(t *testing.T) 
 	for n := range 22 { // one fits into the headroom
 		tk := r.task(n, "")
 		tk.Function = fmt.Sprint("f", n)
-		_, err := r.s.Submit(r.now, tk)
+		_, _, err := r.s.Submit(r.now, tk)
 		if _, full := errors.AsType[*QueueFullError](err); full != (n == 21) {
 			t.Fatalf("task %d: %v", n, err)
 		}
@@ -149,8 +149,8 @@ func TestCold_StoreHasLostTasks_CountsRecover(t *testing.T) {
 		{Shelf: task.Shelf{Function: "f", Owner: "o", Priority: 3}, Tasks: 7, Bytes: 700, LastSeq: 9},
 		{Shelf: task.Shelf{Function: "f", Owner: "o"}, Tasks: 5, Bytes: 500},
 	})
-	if c := r.s.Counts(); c.Queued != 7 || c.Scheduled != 5 || r.s.Accepted() != 9 {
-		t.Fatalf("counts are %+v, and the last number is %d", c, r.s.Accepted())
+	if c := r.s.Counts(); c.Queued != 7 || c.Scheduled != 5 || r.s.tasks.lastSeq != 9 {
+		t.Fatalf("counts are %+v, and the last number is %d", c, r.s.tasks.lastSeq)
 	}
 	if r.settle(); !r.s.Empty() || len(r.s.functions) > 0 {
 		t.Errorf("%+v and %d functions are left", r.s.Counts(), len(r.s.functions))

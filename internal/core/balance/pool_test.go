@@ -52,7 +52,7 @@ func (d *desk) submit(changes ...func(*task.Task)) (ref balance.Ref, assigned ba
 	for _, change := range changes {
 		change(t)
 	}
-	ref, _ = d.s.Submit(d.now, t)
+	ref, _, _ = d.s.Submit(d.now, t)
 	return ref, d.assignment()
 }
 

@@ -9,7 +9,7 @@ import (
 
 func TestOldestAge_AfterABackoff_BeginsWhenTheTaskIsDue(t *testing.T) {
 	s, _ := failOnce(t, task.Failure{Reason: "BUSY", Retry: true, RetryAfter: 10 * time.Second})
-	if _, err := s.Submit(start, &task.Task{ID: "hog", Function: "f", Deadline: start.Add(time.Hour)}); err != nil {
+	if _, _, err := s.Submit(start, &task.Task{ID: "hog", Function: "f", Deadline: start.Add(time.Hour)}); err != nil {
 		t.Fatal(err)
 	}
 	s.Tick(start.Add(15 * time.Second))

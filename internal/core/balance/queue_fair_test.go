@@ -125,7 +125,7 @@ func TestFairQueue_OwnersWithOneTaskEach_AreDropped(t *testing.T) {
 		for i := range 20_000 {
 			tk := waitingTask(fmt.Sprint("t", i), 3, nil)
 			tk.Owner = fmt.Sprint("owner", i)
-			if _, err := s.Submit(start, tk); err != nil {
+			if _, _, err := s.Submit(start, tk); err != nil {
 				t.Fatal(err)
 			}
 			if busy && i == 0 {

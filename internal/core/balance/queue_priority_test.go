@@ -37,7 +37,7 @@ func waitingTask(id string, priority int, durable *task.Durable) *task.Task {
 
 func mustSubmit(t *testing.T, s *State, now time.Time, tk *task.Task) {
 	t.Helper()
-	if _, err := s.Submit(now, tk); err != nil {
+	if _, _, err := s.Submit(now, tk); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -146,12 +146,12 @@ func TestQueueLimits_DurableTasks_DoNotCount(t *testing.T) {
 	for i := range 3 {
 		mustSubmit(t, s, start, waitingTask(fmt.Sprint("d", i), 3, kept))
 	}
-	if _, err := s.Submit(start, waitingTask("d3", 3, kept)); err == nil || !strings.Contains(err.Error(), "at most 3 durable tasks") {
+	if _, _, err := s.Submit(start, waitingTask("d3", 3, kept)); err == nil || !strings.Contains(err.Error(), "at most 3 durable tasks") {
 		t.Errorf("the fourth durable task: %v", err)
 	}
 	mustSubmit(t, s, start, waitingTask("s0", 3, nil))
 	mustSubmit(t, s, start, waitingTask("s1", 3, nil))
-	if _, err := s.Submit(start, waitingTask("s2", 3, nil)); err == nil {
+	if _, _, err := s.Submit(start, waitingTask("s2", 3, nil)); err == nil {
 		t.Error("the third submitted task was accepted")
 	}
 }

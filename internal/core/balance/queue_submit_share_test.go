@@ -19,7 +19,7 @@ func TestSubmitShare_DurableBacklog_LeavesRoom(t *testing.T) {
 				if durable {
 					k.Durable = &task.Durable{TTL: time.Hour, Retention: time.Hour}
 				}
-				if _, err := s.Submit(start, k); err != nil {
+				if _, _, err := s.Submit(start, k); err != nil {
 					t.Fatal(err)
 				}
 			}
@@ -52,12 +52,12 @@ func TestSubmitShare_AcrossFunctions(t *testing.T) {
 	for i := range 100 {
 		k := newTask(fmt.Sprint("d", i), 0)
 		k.Function, k.Durable = "g", &task.Durable{TTL: time.Hour, Retention: time.Hour}
-		if _, err := s.Submit(start, k); err != nil {
+		if _, _, err := s.Submit(start, k); err != nil {
 			t.Fatal(err)
 		}
 	}
 	for i := range 100 {
-		if _, err := s.Submit(start, newTask(fmt.Sprint("s", i), 0)); err != nil {
+		if _, _, err := s.Submit(start, newTask(fmt.Sprint("s", i), 0)); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -79,7 +79,7 @@ func TestAnswers_OfAnotherPrincipal_CountNothing(t *testing.T) {
 		return s.Join(start, Registration{WorkerID: id, Principal: principal, Functions: []string{"f"}, Slots: 1, Running: claims})
 	}
 	ses := join("w1", "alice")
-	if _, err := s.Submit(start, newTask("t", 0)); err != nil {
+	if _, _, err := s.Submit(start, newTask("t", 0)); err != nil {
 		t.Fatal(err)
 	}
 	token := s.Take()[0].Token

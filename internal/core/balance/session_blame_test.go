@@ -180,7 +180,7 @@ func TestHolds_AllFreeSlotsAreHeld_OtherBalancersCanReserveThemOnlyForOtherFunct
 		for _, bidder := range []balance.Bidder{1, 2} { // a single one needs no reservation
 			r.s.Bidding.SetBids(r.time(), bidder, []balance.Bid{{Function: function, Priority: 3, Tasks: 5}}, nil)
 		}
-		_, err := r.s.Submit(r.time(), &task.Task{ID: "frees a slot", Function: "first", Deadline: poolTime(1000)})
+		_, _, err := r.s.Submit(r.time(), &task.Task{ID: "frees a slot", Function: "first", Deadline: poolTime(1000)})
 		if err != nil {
 			t.Fatal(err)
 		}

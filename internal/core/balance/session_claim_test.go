@@ -15,7 +15,7 @@ func joinClaiming(s *State, now time.Time, worker string, claims ...Claim) *Sess
 func lostTwice(t *testing.T) (s *State, now time.Time, claims []Claim) {
 	t.Helper()
 	s, now = New(Options{}), start
-	if _, err := s.Submit(now, report(time.Hour)); err != nil {
+	if _, _, err := s.Submit(now, report(time.Hour)); err != nil {
 		t.Fatal(err)
 	}
 	for i, worker := range []string{"one", "two"} {

@@ -70,7 +70,7 @@ func TestFunction_WithoutSessionsAndTasks_IsDropped(t *testing.T) {
 			t.Errorf("%s: %d functions are known, want %d", when, got, want)
 		}
 	}
-	ref, _ := s.Submit(start, newTask("1", 0))
+	ref, _, _ := s.Submit(start, newTask("1", 0))
 	known(1, "one waits")
 	ses := s.Join(start, Registration{WorkerID: "w", Functions: []string{"f", "g"}, Slots: 1})
 	known(2, "two are offered")

@@ -64,7 +64,7 @@ func (c *cycle) submit(tb testing.TB) {
 		t := &c.tasks[c.next]
 		c.next = (c.next + 1) % len(c.tasks)
 		t.Deadline = c.now.Add(time.Hour)
-		if _, err := c.s.Submit(c.now, t); err == nil {
+		if _, _, err := c.s.Submit(c.now, t); err == nil {
 			break
 		} else if err != ErrIDConflict { // the task that had this ID before still waits
 			tb.Fatal(err)
@@ -190,7 +190,7 @@ func TestCycle_TablesAtFullSize_DoesNotAllocate(t *testing.T) {
 func BenchmarkFunctionsPage(b *testing.B) {
 	s := New(Options{})
 	for i := range 100_000 {
-		if _, err := s.Submit(start, &task.Task{ID: fmt.Sprint(i), Function: fmt.Sprint("f", i), Deadline: start.Add(time.Hour), MaxAttempts: 1}); err != nil {
+		if _, _, err := s.Submit(start, &task.Task{ID: fmt.Sprint(i), Function: fmt.Sprint("f", i), Deadline: start.Add(time.Hour), MaxAttempts: 1}); err != nil {
 			b.Fatal(err)
 		}
 	}

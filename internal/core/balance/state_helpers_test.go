@@ -36,5 +36,6 @@ func (s *State) submitAny(now time.Time, t *task.Task) (Ref, error) {
 	if t.IsForeign() {
 		return s.SubmitForeign(now, t)
 	}
-	return s.Submit(now, t)
+	ref, _, err := s.Submit(now, t)
+	return ref, err
 }

@@ -41,7 +41,7 @@ func TestMemory_AfterPeak_IsReleased(t *testing.T) {
 		before := heapBytes()
 		refs := make([]Ref, tasks)
 		for i := range refs {
-			ref, err := s.Submit(start, &task.Task{ID: fmt.Sprint("t", i), Function: "f", Deadline: start.Add(time.Minute), MaxAttempts: 1})
+			ref, _, err := s.Submit(start, &task.Task{ID: fmt.Sprint("t", i), Function: "f", Deadline: start.Add(time.Minute), MaxAttempts: 1})
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -78,7 +78,7 @@ func (p *durableTranscript) enqueue(name string, set map[string]string) {
 	if delay := p.span(set, "delay", 0); delay > 0 {
 		t.Durable.RunAt = r.now.Add(delay)
 	}
-	if _, err := r.s.Submit(r.now, t); err != nil {
+	if _, _, err := r.s.Submit(r.now, t); err != nil {
 		p.t.Fatal(err)
 	}
 	r.now = r.now.Add(time.Microsecond)

@@ -26,7 +26,7 @@ func TestStepped_ScheduledTask_KeepsWallClockTime(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			s := New(Options{})
 			for _, tk := range []*task.Task{scheduled("at", start.Add(2*time.Hour), false), scheduled("delayed", start.Add(2*time.Hour), true)} {
-				if _, err := s.Submit(start, tk); err != nil {
+				if _, _, err := s.Submit(start, tk); err != nil {
 					t.Fatal(err)
 				}
 			}
@@ -64,7 +64,7 @@ func TestStepped_Backoff_IsUnchanged(t *testing.T) {
 	ses := s.Join(start, Registration{WorkerID: "w", Functions: []string{"f"}, Slots: 1})
 	tk := waitingTask("t", 3, &task.Durable{TTL: time.Hour, Retention: time.Hour})
 	tk.MaxAttempts = 2
-	ref, err := s.Submit(start, tk)
+	ref, _, err := s.Submit(start, tk)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -86,7 +86,7 @@ func TestRetryAfter_HoldsUpToTheDeadline(t *testing.T) {
 		ses := s.Join(start, Registration{WorkerID: "w", Functions: []string{"f"}, Slots: 1})
 		tk := waitingTask("t", 3, nil)
 		tk.Deadline, tk.MaxAttempts = start.Add(168*time.Hour), 3
-		if _, err := s.Submit(start, tk); err != nil {
+		if _, _, err := s.Submit(start, tk); err != nil {
 			t.Fatal(err)
 		}
 		s.Result(start, ses, &Result{TaskID: "t", Attempt: 1, Token: s.Take()[0].Token, Failure: &task.Failure{Reason: "R", Retry: true, RetryAfter: after}})
@@ -115,7 +115,7 @@ func TestSubmit_HugeTimes(t *testing.T) {
 	} {
 		s := New(Options{KeepFor: most})
 		ses := s.Join(start, Registration{WorkerID: "w", Functions: []string{"f"}, Slots: 1})
-		if _, err := s.Submit(start, tk); err != nil {
+		if _, _, err := s.Submit(start, tk); err != nil {
 			t.Fatal(err)
 		}
 		now := start.Add(2 * time.Hour)

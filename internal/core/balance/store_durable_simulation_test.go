@@ -108,7 +108,7 @@ func (k *durableSimulation) enqueue() {
 	}
 	if k.rng.IntN(5) == 0 { // submitted, not durable
 		t.Deadline = k.now.Add(time.Second)
-		_, err := k.s.Submit(k.now, t)
+		_, _, err := k.s.Submit(k.now, t)
 		k.note("submit %s: %v", id, err)
 		return
 	}
@@ -124,7 +124,7 @@ func (k *durableSimulation) enqueue() {
 	if k.s.Writes.storeDown {
 		return // the caller refuses new tasks
 	}
-	_, err := k.s.Submit(k.now, t)
+	_, _, err := k.s.Submit(k.now, t)
 	k.note("enqueue %s: %v", id, err)
 	if err == nil {
 		k.unconfirmed = append(k.unconfirmed, id)

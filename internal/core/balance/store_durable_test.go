@@ -60,7 +60,7 @@ func TestKeptOutcome_RetentionEnded_IsNotReturned(t *testing.T) {
 				}
 				s := New(Options{KeepFor: c.keep})
 				ses := s.Join(start, Registration{WorkerID: "w", Functions: []string{"f"}, Slots: 1})
-				if _, err := s.Submit(start, report(c.retention)); err != nil {
+				if _, _, err := s.Submit(start, report(c.retention)); err != nil {
 					t.Fatal(err)
 				}
 				a := assignedTo(t, s, start)
@@ -70,11 +70,11 @@ func TestKeptOutcome_RetentionEnded_IsNotReturned(t *testing.T) {
 				if tick {
 					s.Tick(now)
 				}
-				before := s.Accepted()
-				if _, err := s.Submit(now, report(c.retention)); err != nil {
+				_, joined, err := s.Submit(now, report(c.retention))
+				if err != nil {
 					t.Fatal(err)
 				}
-				if again := s.Accepted() > before; again != (after >= c.until) {
+				if again := !joined; again != (after >= c.until) {
 					t.Errorf("kept for %v, forgotten after %v, ticked %v: enqueued after %v it is a new task: %v", c.keep, c.retention, tick, after, again)
 				}
 			}
@@ -90,7 +90,7 @@ func TestMayForget_WaitingOrRunning_IsFalse(t *testing.T) {
 	if !s.MayForget("report") {
 		t.Error("a task that is not here must stay")
 	}
-	if _, err := s.Submit(start, report(time.Second)); err != nil {
+	if _, _, err := s.Submit(start, report(time.Second)); err != nil {
 		t.Fatal(err)
 	}
 	a := assignedTo(t, s, start)
@@ -102,7 +102,7 @@ func TestMayForget_WaitingOrRunning_IsFalse(t *testing.T) {
 	if !s.Knows("report") || !s.MayForget("report") || s.Knows("report") {
 		t.Error("a kept outcome must go with its task")
 	}
-	if _, err := s.Submit(start, &task.Task{ID: "report", OwnID: true, Function: "f", Deadline: start.Add(time.Minute), MaxAttempts: 1}); err != nil {
+	if _, _, err := s.Submit(start, &task.Task{ID: "report", OwnID: true, Function: "f", Deadline: start.Add(time.Minute), MaxAttempts: 1}); err != nil {
 		t.Fatal(err)
 	}
 	if !s.MayForget("report") || !s.Knows("report") {
@@ -117,7 +117,7 @@ func TestChanges_ManyAttempts_NameFirstUnwritten(t *testing.T) {
 	s := New(Options{MaxLost: 1000})
 	now := start
 	ses := s.Join(now, Registration{WorkerID: "w", Functions: []string{"f"}, Slots: 1})
-	if _, err := s.Submit(now, report(time.Hour)); err != nil {
+	if _, _, err := s.Submit(now, report(time.Hour)); err != nil {
 		t.Fatal(err)
 	}
 	var messages []string
@@ -157,7 +157,7 @@ func TestChanges_ManyAttempts_NameFirstUnwritten(t *testing.T) {
 // The next write includes everything that a failed one should have written.
 func TestUnwritten_AttemptsAreWrittenLater(t *testing.T) {
 	s := New(Options{MaxLost: 10})
-	if _, err := s.Submit(start, report(time.Hour)); err != nil {
+	if _, _, err := s.Submit(start, report(time.Hour)); err != nil {
 		t.Fatal(err)
 	}
 	commit(t, s, start)
@@ -176,7 +176,7 @@ func TestUnwritten_AttemptsAreWrittenLater(t *testing.T) {
 func TestLeave_UnsentAssignment_CountsNoLoss(t *testing.T) {
 	for _, sent := range []bool{false, true} {
 		s := New(Options{MaxLost: 1})
-		ref, err := s.Submit(start, report(time.Hour))
+		ref, _, err := s.Submit(start, report(time.Hour))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -212,7 +212,7 @@ func TestDurableTask_EndsWhileRunning_EndsItsAttempts(t *testing.T) {
 			s := New(Options{ReconnectWindow: 3 * time.Hour})
 			r := Registration{WorkerID: "w", Functions: []string{"f"}, Slots: 1}
 			ses := s.Join(start, r)
-			ref, err := s.Submit(start, report(time.Hour))
+			ref, _, err := s.Submit(start, report(time.Hour))
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -241,7 +241,7 @@ func TestDurableTask_ResultOfAnEarlierAttempt_EndsTheCurrentOne(t *testing.T) {
 	ses := s.Join(start, r)
 	slow := report(time.Hour)
 	slow.AttemptTimeout = time.Second
-	if _, err := s.Submit(start, slow); err != nil {
+	if _, _, err := s.Submit(start, slow); err != nil {
 		t.Fatal(err)
 	}
 	first := assignedTo(t, s, start)
@@ -265,7 +265,7 @@ func TestQueuedTask_DeadlinePassedBeforeTick_IsNotAssigned(t *testing.T) {
 			ses := s.Join(start, r)
 			first := report(time.Hour)
 			first.ID = "first"
-			if _, err := s.Submit(start, first); err != nil {
+			if _, _, err := s.Submit(start, first); err != nil {
 				t.Fatal(err)
 			}
 			a := assignedTo(t, s, start)
@@ -273,7 +273,7 @@ func TestQueuedTask_DeadlinePassedBeforeTick_IsNotAssigned(t *testing.T) {
 			if late.Deadline = start.Add(time.Second); !durable {
 				late.Durable = nil
 			}
-			ref, err := s.Submit(start, late)
+			ref, _, err := s.Submit(start, late)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -310,7 +310,7 @@ func TestLostAttempts_LateResult_UndoesTheLoss(t *testing.T) {
 	s := New(Options{})
 	r := Registration{WorkerID: "w", Functions: []string{"f"}, Slots: 1}
 	ses := s.Join(start, r)
-	if _, err := s.Submit(start, report(time.Hour)); err != nil {
+	if _, _, err := s.Submit(start, report(time.Hour)); err != nil {
 		t.Fatal(err)
 	}
 	a := assignedTo(t, s, start)
@@ -332,7 +332,7 @@ func TestLostAttempts_EarlierAttemptReclaimed_UndoesTheLoss(t *testing.T) {
 	s := New(Options{ReconnectWindow: time.Second, Backoff: time.Millisecond})
 	r := Registration{WorkerID: "w", Functions: []string{"f"}, Slots: 2}
 	ses := s.Join(start, r)
-	if _, err := s.Submit(start, report(time.Hour)); err != nil {
+	if _, _, err := s.Submit(start, report(time.Hour)); err != nil {
 		t.Fatal(err)
 	}
 	now := start

@@ -12,7 +12,7 @@ func TestChanges_FunctionHasAnOrder_SayThatItIsLimited(t *testing.T) {
 	for n, function := range []string{"f", "g"} {
 		tk := r.task(n, "")
 		tk.Function = function
-		if _, err := r.s.Submit(r.now, tk); err != nil {
+		if _, _, err := r.s.Submit(r.now, tk); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -31,10 +31,6 @@ func (s *State) MayHide(id string) bool {
 	return e.isUnsettled() && e.task.OwnID && e.d.stored == task.None
 }
 
-// Accepted returns how many tasks were ever accepted, without those that joined an
-// existing one.
-func (s *State) Accepted() uint64 { return s.tasks.lastSeq }
-
 // Live reports whether ref names a task that is in the tables.
 func (s *State) Live(ref Ref) bool { return s.tasks.get(ref) != nil }
 

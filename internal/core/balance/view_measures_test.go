@@ -43,7 +43,7 @@ func TestMeasures_FunctionsComeAndGo_CountsNeverDecrease(t *testing.T) {
 		name := string('a' + rune(rng.IntN(6)))
 		k := newTask(fmt.Sprint("t", submitted), 1)
 		k.Function, k.Deadline = name, now.Add(time.Second)
-		ref, err := s.Submit(now, k)
+		ref, _, err := s.Submit(now, k)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -171,15 +171,14 @@ func (d *Dispatcher) accept(batch []Enqueuing, graph []waits.Edges, unique uniqu
 			b.Err = storeErr
 			continue
 		}
-		before := d.state.Accepted()
-		ref, err := duplicates{d}.submit(now, b, unique.of(i))
+		ref, joined, err := duplicates{d}.submit(now, b, unique.of(i))
 		if err != nil {
 			if b.Err = err; b.First() != nil {
 				pending = append(pending, pendingTask{index: i})
 			}
 			continue
 		}
-		b.Existed = d.state.Accepted() == before // it joined an existing task
+		b.Existed = joined
 		b.State, b.RunAt = d.state.Where(ref)
 		if !b.Existed {
 			if b.State != task.Scheduled { // it may have been assigned already

@@ -123,7 +123,7 @@ func (d *Dispatcher) joinInState(ctx context.Context, t *task.Task) error {
 		return err
 	}
 	if held {
-		_, err = d.state.Submit(d.now(), t)
+		_, _, err = d.state.Submit(d.now(), t)
 	}
 	if !held || err != nil {
 		d.mu.Unlock()

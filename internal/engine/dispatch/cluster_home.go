@@ -206,10 +206,10 @@ func (d *Dispatcher) Presence(function string) (tasks, workers int) {
 
 // submitDurable passes a durable task to the state, unless it belongs elsewhere. The caller holds
 // d.mu.
-func (d *Dispatcher) submitDurable(now time.Time, t *task.Task) (balance.Ref, error) {
+func (d *Dispatcher) submitDurable(now time.Time, t *task.Task) (_ balance.Ref, joined bool, _ error) {
 	switch home, has := d.Homes()[t.Function]; {
 	case has && !home.Here:
-		return balance.Ref{}, ErrNotHome
+		return balance.Ref{}, false, ErrNotHome
 	case home.Journal != 0 && !d.phase.closed:
 		return d.state.SubmitToHome(now, t, home.Journal)
 	}

@@ -133,7 +133,7 @@ func (c *core) serve(r *request) {
 	}
 	r.tokens = r.tokens[:0]
 	for i := range r.tasks {
-		if _, err := c.state.Submit(now, &r.tasks[i]); err != nil {
+		if _, _, err := c.state.Submit(now, &r.tasks[i]); err != nil {
 			panic(err)
 		}
 		for _, e := range c.state.Take() {

@@ -133,17 +133,17 @@ func (c duplicates) mayPassOriginal(b *Enqueuing, group *uniqueGroup) bool {
 }
 
 // submit adds a task to the balancer's state, or returns a *KeyInUseError for a duplicate. The caller holds d.mu.
-func (c duplicates) submit(now time.Time, b *Enqueuing, group *uniqueGroup) (balance.Ref, error) {
+func (c duplicates) submit(now time.Time, b *Enqueuing, group *uniqueGroup) (_ balance.Ref, joined bool, _ error) {
 	if group == nil {
 		b.Task.Deadline = c.d.deadline(b.Task.Deadline)
 		return c.d.submitDurable(now, &b.Task)
 	}
 	original, held := c.original(b, group)
 	if held && b.Task.After() == nil {
-		return balance.Ref{}, &KeyInUseError{TaskID: original.ID, State: original.State, Unique: true}
+		return balance.Ref{}, false, &KeyInUseError{TaskID: original.ID, State: original.State, Unique: true}
 	}
 	if !held && c.mayPassOriginal(b, group) {
-		return balance.Ref{}, &StoreError{errOriginalUnsure}
+		return balance.Ref{}, false, &StoreError{errOriginalUnsure}
 	}
 	t := b.Task // change a copy, since b may be enqueued again, at this balancer or a different one
 	t.Deadline, t.Key = c.d.deadline(t.Deadline), c.storedKey(&t)
@@ -155,9 +155,8 @@ func (c duplicates) submit(now time.Time, b *Enqueuing, group *uniqueGroup) (bal
 	if held || t.Run().Parent.CleanUp {
 		t.ClearUnique()
 	}
-	before := c.d.state.Accepted()
-	ref, err := c.d.submitDurable(now, &t)
-	isNew := err == nil && c.d.state.Accepted() != before
+	ref, joined, err := c.d.submitDurable(now, &t)
+	isNew := err == nil && !joined
 	if isNew && t.Unique() != "" {
 		state, _ := c.d.state.Where(ref)
 		// A task may arrive already expired, after waiting in an outbox (an application's SQL table of tasks to
@@ -166,7 +165,7 @@ func (c duplicates) submit(now time.Time, b *Enqueuing, group *uniqueGroup) (bal
 			group.accepted = task.Original{ID: t.ID, State: state}
 		}
 	}
-	return ref, err
+	return ref, joined, err
 }
 
 // storedKey returns the key under which a new unique task is stored. The Go SDK appends a hash of the payload to the

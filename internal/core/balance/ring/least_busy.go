@@ -1,6 +1,9 @@
 package ring
 
-import "math/bits"
+import (
+	"iter"
+	"math/bits"
+)
 
 // leastBusy gives a task to the member with the smallest share of its slots in use. The member whose turn it is
 // keeps the task unless another is less busy.
@@ -22,30 +25,55 @@ func (p leastBusy[S]) Choose(r *Ring[S], q Request, turn int) int {
 	return turn
 }
 
-// find returns the compared member with the least apparent share. Equal ones win in turn. In a ring of more than
-// maxCompared, it draws members from all over the ring: neighbours have joined together, and often hang together.
-func (leastBusy[S]) find(r *Ring[S], q Request, turn int) (best int, least float64) {
-	b, free := r.balancing, r.turnsOf(q.Kind)
-	best, least = turn, b.standings[turn].apparentShare(r.worker(turn))
-	isLarge := r.workers() > maxCompared
-	steps, from := r.workers(), b.spare
-	if isLarge {
-		steps = maxCompared - 1
-	}
-	for i := 0; i < steps && least > 0; i++ {
-		if isLarge {
-			drawn, _ := bits.Mul64(mix(b.turns*maxCompared+uint64(i)), uint64(len(r.places)))
-			from = int(drawn)
+// find returns the candidate with the least apparent share, or turn if none has less than that member.
+func (p leastBusy[S]) find(r *Ring[S], q Request, turn int) (best int, least float64) {
+	standings := r.balancing.standings
+	best, least = turn, standings[turn].apparentShare(r.worker(turn))
+	for pos := range p.candidates(r, q) {
+		if least <= 0 {
+			break
 		}
-		pos := free.from(from)
-		from = pos + 1
-		s, w := &b.standings[pos], r.worker(pos)
+		s, w := &standings[pos], r.worker(pos)
 		share := s.apparentShare(w)
 		if share < least && s.hasEarnedMore(w) && r.mayChoose(pos, q) {
 			best, least = pos, share
 		}
 	}
 	return best, least
+}
+
+// candidates yields the free members to compare: all of a small ring, and a sample of a large one.
+func (p leastBusy[S]) candidates(r *Ring[S], q Request) iter.Seq[int] {
+	return func(yield func(pos int) bool) {
+		if r.workers() <= maxCompared {
+			p.scan(r, q, yield)
+		} else {
+			p.sample(r, q, yield)
+		}
+	}
+}
+
+// scan yields each free member at least once. It begins at balancing.spare, so that equal members win in turn.
+func (leastBusy[S]) scan(r *Ring[S], q Request, yield func(pos int) bool) {
+	free, from := r.turnsOf(q.Kind), r.balancing.spare
+	for range r.workers() {
+		pos := free.from(from)
+		if !yield(pos) {
+			return
+		}
+		from = pos + 1
+	}
+}
+
+// sample yields free members from all over the ring, because neighbours have joined together, and often hang together.
+func (leastBusy[S]) sample(r *Ring[S], q Request, yield func(pos int) bool) {
+	free, seed := r.turnsOf(q.Kind), r.balancing.turns*maxCompared
+	for i := range uint64(maxCompared - 1) {
+		drawn, _ := bits.Mul64(mix(seed+i), uint64(len(r.places))) // below len(r.places)
+		if !yield(free.from(int(drawn))) {
+			return
+		}
+	}
 }
 
 // apparentShare returns the share of its slots that a member uses, raised by its latest failures. Otherwise a member

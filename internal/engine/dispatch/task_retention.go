@@ -18,11 +18,37 @@ const (
 	maxUndeletable = 10_000
 )
 
+// retentionPace says how soon the next step of the retention follows.
+type retentionPace int
+
+const (
+	// resting follows the last page, an error, or a page with tasks that are not due yet; see forgettable.
+	resting retentionPace = iota
+	// walking follows a page after which more tasks are due.
+	walking
+	// catchingUp replaces walking while tasks are overdue by maxSweepLag, and the store can take larger steps.
+	catchingUp
+)
+
+// pause returns the time before the next step.
+func (p retentionPace) pause() time.Duration {
+	switch p {
+	case catchingUp:
+		return 0
+	case walking:
+		return stepPause
+	default:
+		return retentionPause
+	}
+}
+
 // retention is the position of the repeated walk through the tasks that may be deleted.
 type retention struct {
-	next  string // the next page; empty: start again
-	early bool   // the last step found tasks that are not due yet; see forgettable
-	step  int    // size of the next page
+	pace retentionPace
+	// next is the token of the next page; empty: start again. It is empty only while resting.
+	next string
+	// step is the size of the next page. It is above sweepStep while catchingUp, and equal to it otherwise.
+	step int
 	// undeletable are the IDs of tasks that the store refuses to delete, so that each is
 	// tried and logged only once. The set is cleared when it has more than maxUndeletable
 	// entries.
@@ -54,13 +80,7 @@ func (d *Dispatcher) runRetention(ctx context.Context) {
 		case <-timer.C:
 		}
 		d.forget(ctx, &r)
-		pause := retentionPause
-		if r.step > sweepStep {
-			pause = 0
-		} else if r.next != "" && !r.early {
-			pause = stepPause
-		}
-		timer.Reset(pause)
+		timer.Reset(r.pace.pause())
 	}
 }
 
@@ -72,13 +92,12 @@ func (d *Dispatcher) forget(ctx context.Context, r *retention) {
 	d.committer.replaced = replacedOutcomes{}
 	d.mu.Unlock()
 	after, step, began := r.next, r.step, time.Now()
-	r.next, r.early, r.step = "", false, sweepStep
+	r.pace, r.next, r.step = resting, "", sweepStep
 	page, next, err := d.opt.Store.Forgettable(ctx, at, task.Page{After: after, Limit: step})
 	if err != nil {
 		page, next = nil, ""
 	}
 	page, early := d.forgettable(ctx, page)
-	r.early = early > 0
 	page = d.unneeded(ctx, page, &r.needed)
 	g := d.forgetAll(page, r.undeletable)
 	if g != nil {
@@ -92,8 +111,17 @@ func (d *Dispatcher) forget(ctx context.Context, r *retention) {
 			r.undeletable[id] = struct{}{}
 		}
 	}
-	if r.next = next; next != "" && !r.early && len(page) > 0 && at.Sub(page[0].ForgetAt) > maxSweepLag {
+	r.next = next
+	if next == "" || early > 0 {
+		return
+	}
+	r.pace = walking
+	isBehind := len(page) > 0 && at.Sub(page[0].ForgetAt) > maxSweepLag
+	if isBehind {
 		r.step = nextSweepStep(step, time.Since(began), d.opt.StoreLimit)
+	}
+	if r.step > sweepStep {
+		r.pace = catchingUp
 	}
 }
 

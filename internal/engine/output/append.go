@@ -35,7 +35,7 @@ type Source struct {
 // writer is the state of a stream whose items come from a worker of this balancer.
 type writer struct {
 	from Source
-	// started says that an item has come. Until then the tail is not the writer's.
+	// started says that an item has come, which puts the stream into the mode writtenHere.
 	started   bool
 	written   Position // the items up to it are stored, or were refused
 	taken     Position // the items up to it are part of a Write
@@ -182,7 +182,7 @@ func (s *Streams) tick() bool {
 	added := false
 	for st := range s.writing {
 		w := st.w
-		if w.started {
+		if st.mode() == writtenHere {
 			s.release(st, st.aged)
 			st.aged = w.written
 		}

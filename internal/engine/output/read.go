@@ -117,7 +117,8 @@ func (r *Reader) Saw(rec *task.Record) {
 	}
 	r.s.mu.Lock()
 	defer r.s.mu.Unlock()
-	if w := r.st.w; rec.HasOutput && (w == nil || !w.started || w.ended) { // else all new items pass through here
+	newItemsPassHere := r.st.mode() == writtenHere && !r.st.w.ended
+	if rec.HasOutput && !newItemsPassHere {
 		r.stale = true
 	}
 }

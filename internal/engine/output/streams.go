@@ -113,17 +113,43 @@ type Streams struct {
 	lastActive        time.Time // when a poll last found an item or a new follower
 }
 
-// stream is the output of one task.
+// stream is the output of one task. Its mode says where its items come from.
 type stream struct {
 	id string
 	// tail has the items after base that are known here. Earlier ones are in the store, or lost.
+	//
+	// In readFromStore, tail caches what poll has found. In writtenHere, it has each item after w.written, and for a
+	// while those before.
 	tail []Item
 	base Position
-	// aged is the last position that was stored at the last tick. The next one removes it from tail.
-	aged    Position
-	remote  bool    // another balancer held the task at the last poll
-	w       *writer // nil unless a worker here has sent output
+	// aged is the position up to which the next tick removes items from tail.
+	//
+	// In readFromStore, it is the last item that was known at the last tick. In writtenHere, it is the last one that
+	// was stored then.
+	aged Position
+	// wasRemote says that another balancer held the task at the last poll, or that there was none yet. Only poll
+	// uses it, without the lock.
+	wasRemote bool
+	// w is nil unless a worker here has sent output or progress. In writtenHere, it is not nil.
+	w       *writer
 	readers map[*Reader]struct{}
+}
+
+// streamMode says where the new items of a stream come from.
+type streamMode int
+
+const (
+	// readFromStore is the first mode: no worker of this balancer has sent an item. Progress alone is no item.
+	readFromStore streamMode = iota
+	// writtenHere lasts from a worker's first item until its attempt has ended, and all its items are stored.
+	writtenHere
+)
+
+func (st *stream) mode() streamMode {
+	if st.w != nil && st.w.started {
+		return writtenHere
+	}
+	return readFromStore
 }
 
 // New returns Streams without output. The caller must call Run. Their Pipes count in a, which may be nil.
@@ -194,7 +220,7 @@ func (s *Streams) Stats() Stats {
 func (s *Streams) streamOf(id string) *stream {
 	st := s.tasks[id]
 	if st == nil {
-		st = &stream{id: id, remote: true}
+		st = &stream{id: id, wasRemote: true}
 		s.tasks[id] = st
 	}
 	return st

@@ -69,7 +69,7 @@ func (s *Streams) Take(changes []task.Change, limit int) *Write {
 func (st *stream) take() part {
 	w := st.w
 	p := part{st: st, bytes: w.unwritten, progressSeq: w.progressSeq}
-	if w.started {
+	if st.mode() == writtenHere {
 		p.items, w.taken = after(st.tail, w.written), st.last()
 	}
 	if w.progressSaved != w.progressSeq {

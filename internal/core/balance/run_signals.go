@@ -120,3 +120,13 @@ func (v Saver) Receive(number uint32, r *task.Receive) (_ ledger.Selection, save
 	v.s.setPagedRun(v.e, run, true)
 	return ledger.Select(index), true, nil
 }
+
+// AwaitsSignalUnwritten reports whether a task is suspended for signals, and the store may still lack their names.
+func (s *State) AwaitsSignalUnwritten(ref Ref) bool {
+	e := s.tasks.get(ref)
+	if e == nil || !e.waitsFor.Has(task.WaitSignal) {
+		return false
+	}
+	notes := e.queuedRunNotes()
+	return notes != nil && !notes.Written(notes.Position())
+}

@@ -42,10 +42,10 @@ func (n Node) IsNull() bool { return n.ShortTag() == "!!null" }
 
 // what describes the kind of a value, for error messages.
 func (n Node) what() string {
-	switch n.Kind {
-	case yaml.MappingNode:
+	switch {
+	case n.IsMapping():
 		return "fields"
-	case yaml.SequenceNode:
+	case n.IsList():
 		return "a list"
 	}
 	switch n.ShortTag() {

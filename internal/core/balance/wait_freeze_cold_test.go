@@ -70,14 +70,14 @@ func TestColdLines_CancellationNeverComes_HoldsEndAndFreeTheirMemory(t *testing.
 	before := r.s.Memory().Keys
 	holdSelected(t, r)
 	if held := r.s.Memory().Keys - before; held <= 0 || held > 8*lineTasks {
-		t.Errorf("the holds count %d bytes, want a few for each task", held)
+		t.Errorf("the freezes count %d bytes, want a few for each task", held)
 	}
 
 	r.advance(time.Minute + time.Second)
 	r.write()
 
 	if left := r.s.Memory().Keys - before; left != 0 {
-		t.Errorf("the holds still count %d bytes", left)
+		t.Errorf("the freezes still count %d bytes", left)
 	}
 	r.drain()
 	if len(r.started["f"]) != lineTasks {

@@ -183,14 +183,14 @@ func TestFreezeTasks_OthersAreCancelled_FrozenOnesStartOnlyAfterTheFreeze(t *tes
 	synctest.Test(t, func(t *testing.T) {
 		d := open(t, Options{Store: memory.New(), FileLimits: map[string]task.FunctionLimits{"step": {KeyOrder: task.StrictOrder}}})
 		enqueueGraph(t, d, ofFunction("step", dependent("first")), ofFunction("step", dependent("second")), alwaysAfter("join", "first"))
-		held := []task.Record{{Task: task.Task{ID: "second"}}, {Task: task.Task{ID: "join"}}}
-		_ = d.FreezeTasks(t.Context(), held)
+		frozen := []task.Record{{Task: task.Task{ID: "second"}}, {Task: task.Task{ID: "join"}}}
+		_ = d.FreezeTasks(t.Context(), frozen)
 		if _, err := d.CancelTask(t.Context(), "first"); err != nil {
 			t.Fatal(err)
 		}
 		for _, want := range []task.State{task.Scheduled, task.Queued} {
 			time.Sleep(FreezeTime - time.Second)
-			for _, h := range held {
+			for _, h := range frozen {
 				if r, _ := d.Task(t.Context(), h.ID); r.State != want {
 					t.Errorf("%s is %v, want %v", h.ID, r.State, want)
 				}

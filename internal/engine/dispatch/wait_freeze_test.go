@@ -9,8 +9,8 @@ import (
 	"reparto/internal/store/memory"
 )
 
-// wantHeld holds a task of function f, and cancels the one that it waits for.
-func wantHeld(t *testing.T, d *Dispatcher, id, awaited string) {
+// wantFrozen freezes a task of function f, and cancels the one that it waits for.
+func wantFrozen(t *testing.T, d *Dispatcher, id, awaited string) {
 	t.Helper()
 	ses := attach(t, d, "w", 5, "f")
 	if err := d.FreezeTasks(t.Context(), []task.Record{{Task: task.Task{ID: id}}}); err != nil {
@@ -35,7 +35,7 @@ func waitingJoin(after string) task.Task {
 
 func TestFreezeTasks_JoinIsAdopted_StartsOnlyAfterTheFreeze(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		wantHeld(t, adoptBehindBallast(t, latestOnly, waitingJoin("0-0")), "join", "0-0")
+		wantFrozen(t, adoptBehindBallast(t, latestOnly, waitingJoin("0-0")), "join", "0-0")
 	})
 }
 
@@ -45,6 +45,6 @@ func TestFreezeTasks_TaskWaitsForAnOlderTask_StartsOnlyAfterTheFreeze(t *testing
 		newer := requestFor("k", "new")
 		newer.Durable.Submitted = true // so it may not replace the older one
 		enqueueGraph(t, d, dependent("idle"), requestFor("k", "old", "idle"), newer)
-		wantHeld(t, d, "new", "old")
+		wantFrozen(t, d, "new", "old")
 	})
 }

@@ -15,6 +15,7 @@ import (
 	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/text/parse"
+	"reparto/internal/text/shell"
 	"reparto/internal/wire/runs"
 )
 
@@ -268,7 +269,7 @@ func (p *page) commands(t *pb.Task) []string {
 		all = append(all, "reparto wait --balancer "+p.c.o.Balancer+" -o result "+argument(t.TaskId))
 	}
 	if text := string(t.Payload); !t.ContentWithheld && t.PayloadBlob == nil && len(text) <= 1000 && clean(text) == text {
-		all = append(all, "reparto enqueue --balancer "+p.c.o.Balancer+" "+argument(t.Function)+" '"+strings.ReplaceAll(text, "'", `'\''`)+"'")
+		all = append(all, "reparto enqueue --balancer "+p.c.o.Balancer+" "+argument(t.Function)+" "+shell.Word(text))
 	}
 	return all
 }

@@ -2,13 +2,15 @@
 package display
 
 import (
-	"fmt"
 	"strconv"
 	"strings"
 	"time"
 	"unicode/utf8"
 
+	"github.com/dustin/go-humanize"
+
 	"reparto/internal/text/shell"
+	"reparto/internal/text/timespan"
 )
 
 // Clean makes untrusted text safe for a terminal: it escapes non-printing characters as
@@ -55,18 +57,10 @@ func Oldest(age time.Duration) string {
 	if age == 0 {
 		return "-"
 	}
-	return Span(age)
+	return timespan.Rounded(age)
 }
 
 func NameList(names []string) string { return Clean(strings.Join(names, ", ")) }
 
-// Size formats a number of bytes.
-func Size(n int64) string {
-	for _, unit := range []string{"B", "KiB", "MiB"} {
-		if n < 1024 {
-			return fmt.Sprint(n, " ", unit)
-		}
-		n /= 1024
-	}
-	return fmt.Sprint(n, " GiB")
-}
+// Size formats a number of bytes with two or three digits, as in "1.5 GiB".
+func Size(n int64) string { return humanize.IBytes(uint64(n)) }

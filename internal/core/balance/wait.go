@@ -25,9 +25,9 @@ import (
 //	signal            suspend                            Inbox.Add
 //	worker            awaitWorker, restore               resume, loseAttempt
 //	older task        mayStart                           releaseIfFree
-//	cancel            HoldForCancel                      Tick
+//	cancel            FreezeForCancel                    Tick
 //	dependencies      impliedWaits                       Resolve
-//	turn              impliedWaits, stepBack             stepForward
+//	turn              impliedWaits, stepBack             stepUp
 //	answer            impliedWaits                       Answer, which ends the task
 //
 // To add a kind of wait that follows from the task's own data, search for task.WaitDependencies and task.WaitAnswer,
@@ -37,7 +37,7 @@ import (
 //  2. pinned: the task stays in memory, unless the fact that ends the wait reads it by its ID first.
 //  3. admission.waitsOutsideQueue and admission_limits.go: it does not count as queued.
 //  4. mayReplace: a task that may never run replaces none that would.
-//  5. Where, HoldForCancel, and task.Record.CheckReschedulable: what callers see, and may do meanwhile.
+//  5. Where, FreezeForCancel, and task.Record.CheckReschedulable: what callers see, and may do meanwhile.
 
 // queuePlacement is where a task goes in its queue when it waits for nothing any more.
 type queuePlacement uint8

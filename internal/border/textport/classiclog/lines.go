@@ -7,6 +7,9 @@ import (
 	"strings"
 	"unicode"
 	"unicode/utf8"
+
+	"reparto/internal/text/clip"
+	"reparto/internal/text/loopback"
 )
 
 // render returns the lines for an event, which may be none, and whether this role knows
@@ -152,7 +155,7 @@ func (o *output) listening(e event) (string, bool) {
 	if err != nil {
 		host, port = e.get("address"), e.get("address")
 	}
-	if ip := net.ParseIP(host); ip != nil && ip.IsLoopback() {
+	if loopback.IsHost(host) {
 		host = "localhost"
 	}
 	line := ""
@@ -210,7 +213,7 @@ func start(s string) string {
 	if len(s) <= maxLine {
 		return s
 	}
-	return strings.ToValidUTF8(s[:maxLine], "") + "…"
+	return clip.Valid(s, maxLine) + "…"
 }
 
 func (e event) task() string {

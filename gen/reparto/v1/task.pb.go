@@ -3649,7 +3649,9 @@ type GetTaskRequest struct {
 	// from where they exceed `max_payload_bytes` together.
 	Steps bool `protobuf:"varint,4,opt,name=steps,proto3" json:"steps,omitempty"`
 	// With `steps`: only the step or the receive of this name has its value, however large the others are.
-	ValueOf       string `protobuf:"bytes,5,opt,name=value_of,json=valueOf,proto3" json:"value_of,omitempty"`
+	ValueOf string `protobuf:"bytes,5,opt,name=value_of,json=valueOf,proto3" json:"value_of,omitempty"`
+	// Include GetTaskResponse.options.
+	Options       bool `protobuf:"varint,6,opt,name=options,proto3" json:"options,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3719,9 +3721,19 @@ func (x *GetTaskRequest) GetValueOf() string {
 	return ""
 }
 
+func (x *GetTaskRequest) GetOptions() bool {
+	if x != nil {
+		return x.Options
+	}
+	return false
+}
+
 type GetTaskResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Task          *Task                  `protobuf:"bytes,1,opt,name=task,proto3" json:"task,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Task  *Task                  `protobuf:"bytes,1,opt,name=task,proto3" json:"task,omitempty"`
+	// With `options`: what to enqueue for a task like this one. It lacks the id, the payload and the metadata, which
+	// `task` has, and a `run_at` that has passed. A fixed `expire_time` has become a `time_to_live`.
+	Options       *EnqueueTask `protobuf:"bytes,2,opt,name=options,proto3" json:"options,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3759,6 +3771,13 @@ func (*GetTaskResponse) Descriptor() ([]byte, []int) {
 func (x *GetTaskResponse) GetTask() *Task {
 	if x != nil {
 		return x.Task
+	}
+	return nil
+}
+
+func (x *GetTaskResponse) GetOptions() *EnqueueTask {
+	if x != nil {
+		return x.Options
 	}
 	return nil
 }
@@ -7444,15 +7463,17 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\bend_time\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\aendTime\x12-\n" +
 	"\afailure\x18\x05 \x01(\v2\x13.reparto.v1.FailureR\afailure\x12\x1f\n" +
 	"\vanswered_by\x18\x06 \x01(\tR\n" +
-	"answeredBy\"\x9a\x01\n" +
+	"answeredBy\"\xb4\x01\n" +
 	"\x0eGetTaskRequest\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12(\n" +
 	"\x04view\x18\x02 \x01(\x0e2\x14.reparto.v1.TaskViewR\x04view\x12\x14\n" +
 	"\x05blobs\x18\x03 \x01(\bR\x05blobs\x12\x14\n" +
 	"\x05steps\x18\x04 \x01(\bR\x05steps\x12\x19\n" +
-	"\bvalue_of\x18\x05 \x01(\tR\avalueOf\"7\n" +
+	"\bvalue_of\x18\x05 \x01(\tR\avalueOf\x12\x18\n" +
+	"\aoptions\x18\x06 \x01(\bR\aoptions\"j\n" +
 	"\x0fGetTaskResponse\x12$\n" +
-	"\x04task\x18\x01 \x01(\v2\x10.reparto.v1.TaskR\x04task\"\x9f\x01\n" +
+	"\x04task\x18\x01 \x01(\v2\x10.reparto.v1.TaskR\x04task\x121\n" +
+	"\aoptions\x18\x02 \x01(\v2\x17.reparto.v1.EnqueueTaskR\aoptions\"\x9f\x01\n" +
 	"\x0fWaitTaskRequest\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x123\n" +
 	"\atimeout\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\atimeout\x12(\n" +
@@ -8000,110 +8021,111 @@ var file_reparto_v1_task_proto_depIdxs = []int32{
 	10,  // 75: reparto.v1.Attempt.failure:type_name -> reparto.v1.Failure
 	3,   // 76: reparto.v1.GetTaskRequest.view:type_name -> reparto.v1.TaskView
 	29,  // 77: reparto.v1.GetTaskResponse.task:type_name -> reparto.v1.Task
-	88,  // 78: reparto.v1.WaitTaskRequest.timeout:type_name -> google.protobuf.Duration
-	3,   // 79: reparto.v1.WaitTaskRequest.view:type_name -> reparto.v1.TaskView
-	29,  // 80: reparto.v1.WaitTaskResponse.task:type_name -> reparto.v1.Task
-	0,   // 81: reparto.v1.ListTasksRequest.state:type_name -> reparto.v1.TaskState
-	41,  // 82: reparto.v1.ListTasksRequest.filter:type_name -> reparto.v1.TaskFilter
-	4,   // 83: reparto.v1.ListTasksRequest.order:type_name -> reparto.v1.TaskOrder
-	0,   // 84: reparto.v1.TaskFilter.state:type_name -> reparto.v1.TaskState
-	90,  // 85: reparto.v1.TaskFilter.enqueued_from:type_name -> google.protobuf.Timestamp
-	90,  // 86: reparto.v1.TaskFilter.enqueued_before:type_name -> google.protobuf.Timestamp
-	87,  // 87: reparto.v1.TaskFilter.metadata:type_name -> reparto.v1.TaskFilter.MetadataEntry
-	90,  // 88: reparto.v1.TaskFilter.changed_before:type_name -> google.protobuf.Timestamp
-	29,  // 89: reparto.v1.ListTasksResponse.tasks:type_name -> reparto.v1.Task
-	29,  // 90: reparto.v1.CancelTaskResponse.task:type_name -> reparto.v1.Task
-	10,  // 91: reparto.v1.AnswerTaskRequest.failure:type_name -> reparto.v1.Failure
-	29,  // 92: reparto.v1.AnswerTaskResponse.task:type_name -> reparto.v1.Task
-	29,  // 93: reparto.v1.RetryTaskResponse.task:type_name -> reparto.v1.Task
-	54,  // 94: reparto.v1.RetryTaskResponse.dependents:type_name -> reparto.v1.RetriedDependents
-	53,  // 95: reparto.v1.RetryTaskResponse.plan:type_name -> reparto.v1.RetryPlan
-	49,  // 96: reparto.v1.RepairTaskRequest.retry:type_name -> reparto.v1.RetryTaskRequest
-	50,  // 97: reparto.v1.RepairTaskResponse.retry:type_name -> reparto.v1.RetryTaskResponse
-	90,  // 98: reparto.v1.RescheduleTaskRequest.run_at:type_name -> google.protobuf.Timestamp
-	88,  // 99: reparto.v1.RescheduleTaskRequest.delay:type_name -> google.protobuf.Duration
-	88,  // 100: reparto.v1.RescheduleTaskRequest.time_to_live:type_name -> google.protobuf.Duration
-	29,  // 101: reparto.v1.RescheduleTaskResponse.task:type_name -> reparto.v1.Task
-	41,  // 102: reparto.v1.RescheduleTasksRequest.filter:type_name -> reparto.v1.TaskFilter
-	90,  // 103: reparto.v1.RescheduleTasksRequest.run_at:type_name -> google.protobuf.Timestamp
-	88,  // 104: reparto.v1.RescheduleTasksRequest.delay:type_name -> google.protobuf.Duration
-	88,  // 105: reparto.v1.RescheduleTasksRequest.time_to_live:type_name -> google.protobuf.Duration
-	41,  // 106: reparto.v1.CancelTasksRequest.filter:type_name -> reparto.v1.TaskFilter
-	41,  // 107: reparto.v1.RetryTasksRequest.filter:type_name -> reparto.v1.TaskFilter
-	54,  // 108: reparto.v1.RetryTasksResponse.dependents:type_name -> reparto.v1.RetriedDependents
-	41,  // 109: reparto.v1.DeleteTasksRequest.filter:type_name -> reparto.v1.TaskFilter
-	41,  // 110: reparto.v1.ListFailureReasonsRequest.filter:type_name -> reparto.v1.TaskFilter
-	69,  // 111: reparto.v1.ListFailureReasonsResponse.reasons:type_name -> reparto.v1.FailureReason
-	90,  // 112: reparto.v1.FailureReason.last_time:type_name -> google.protobuf.Timestamp
-	0,   // 113: reparto.v1.ExplainTaskResponse.state:type_name -> reparto.v1.TaskState
-	90,  // 114: reparto.v1.ExplainTaskResponse.run_at:type_name -> google.protobuf.Timestamp
-	88,  // 115: reparto.v1.ExplainTaskResponse.running_for:type_name -> google.protobuf.Duration
-	88,  // 116: reparto.v1.ExplainTaskResponse.last_heard_ago:type_name -> google.protobuf.Duration
-	90,  // 117: reparto.v1.ExplainTaskResponse.scheduled_time:type_name -> google.protobuf.Timestamp
-	21,  // 118: reparto.v1.ExplainTaskResponse.waiting:type_name -> reparto.v1.Waiting
-	22,  // 119: reparto.v1.ExplainTaskResponse.cause:type_name -> reparto.v1.Cause
-	32,  // 120: reparto.v1.ExplainTaskResponse.running_step:type_name -> reparto.v1.StepTry
-	18,  // 121: reparto.v1.RunTaskRequest.task:type_name -> reparto.v1.EnqueueTask
-	88,  // 122: reparto.v1.RunTaskRequest.wait:type_name -> google.protobuf.Duration
-	29,  // 123: reparto.v1.RunTaskResponse.task:type_name -> reparto.v1.Task
-	29,  // 124: reparto.v1.WatchTasksResponse.task:type_name -> reparto.v1.Task
-	76,  // 125: reparto.v1.OutputItem.progress:type_name -> reparto.v1.TaskProgress
-	5,   // 126: reparto.v1.ReadOutputRequest.kinds:type_name -> reparto.v1.OutputKind
-	77,  // 127: reparto.v1.ReadOutputResponse.items:type_name -> reparto.v1.OutputItem
-	29,  // 128: reparto.v1.ReadOutputResponse.task:type_name -> reparto.v1.Task
-	6,   // 129: reparto.v1.TaskService.Submit:input_type -> reparto.v1.SubmitRequest
-	6,   // 130: reparto.v1.TaskService.StreamCall:input_type -> reparto.v1.SubmitRequest
-	11,  // 131: reparto.v1.TaskService.SubmitStream:input_type -> reparto.v1.SubmitStreamRequest
-	17,  // 132: reparto.v1.TaskService.Enqueue:input_type -> reparto.v1.EnqueueRequest
-	26,  // 133: reparto.v1.TaskService.EnqueueStream:input_type -> reparto.v1.EnqueueStreamRequest
-	36,  // 134: reparto.v1.TaskService.GetTask:input_type -> reparto.v1.GetTaskRequest
-	38,  // 135: reparto.v1.TaskService.WaitTask:input_type -> reparto.v1.WaitTaskRequest
-	40,  // 136: reparto.v1.TaskService.ListTasks:input_type -> reparto.v1.ListTasksRequest
-	43,  // 137: reparto.v1.TaskService.CancelTask:input_type -> reparto.v1.CancelTaskRequest
-	45,  // 138: reparto.v1.TaskService.AnswerTask:input_type -> reparto.v1.AnswerTaskRequest
-	47,  // 139: reparto.v1.TaskService.SendSignal:input_type -> reparto.v1.SendSignalRequest
-	49,  // 140: reparto.v1.TaskService.RetryTask:input_type -> reparto.v1.RetryTaskRequest
-	51,  // 141: reparto.v1.TaskService.RepairTask:input_type -> reparto.v1.RepairTaskRequest
-	55,  // 142: reparto.v1.TaskService.RescheduleTask:input_type -> reparto.v1.RescheduleTaskRequest
-	59,  // 143: reparto.v1.TaskService.DeleteTask:input_type -> reparto.v1.DeleteTaskRequest
-	61,  // 144: reparto.v1.TaskService.CancelTasks:input_type -> reparto.v1.CancelTasksRequest
-	63,  // 145: reparto.v1.TaskService.RetryTasks:input_type -> reparto.v1.RetryTasksRequest
-	57,  // 146: reparto.v1.TaskService.RescheduleTasks:input_type -> reparto.v1.RescheduleTasksRequest
-	65,  // 147: reparto.v1.TaskService.DeleteTasks:input_type -> reparto.v1.DeleteTasksRequest
-	67,  // 148: reparto.v1.TaskService.ListFailureReasons:input_type -> reparto.v1.ListFailureReasonsRequest
-	70,  // 149: reparto.v1.TaskService.ExplainTask:input_type -> reparto.v1.ExplainTaskRequest
-	72,  // 150: reparto.v1.TaskService.RunTask:input_type -> reparto.v1.RunTaskRequest
-	74,  // 151: reparto.v1.TaskService.WatchTasks:input_type -> reparto.v1.WatchTasksRequest
-	78,  // 152: reparto.v1.TaskService.ReadOutput:input_type -> reparto.v1.ReadOutputRequest
-	7,   // 153: reparto.v1.TaskService.Submit:output_type -> reparto.v1.SubmitResponse
-	8,   // 154: reparto.v1.TaskService.StreamCall:output_type -> reparto.v1.StreamCallResponse
-	13,  // 155: reparto.v1.TaskService.SubmitStream:output_type -> reparto.v1.SubmitStreamResponse
-	25,  // 156: reparto.v1.TaskService.Enqueue:output_type -> reparto.v1.EnqueueResponse
-	27,  // 157: reparto.v1.TaskService.EnqueueStream:output_type -> reparto.v1.EnqueueStreamResponse
-	37,  // 158: reparto.v1.TaskService.GetTask:output_type -> reparto.v1.GetTaskResponse
-	39,  // 159: reparto.v1.TaskService.WaitTask:output_type -> reparto.v1.WaitTaskResponse
-	42,  // 160: reparto.v1.TaskService.ListTasks:output_type -> reparto.v1.ListTasksResponse
-	44,  // 161: reparto.v1.TaskService.CancelTask:output_type -> reparto.v1.CancelTaskResponse
-	46,  // 162: reparto.v1.TaskService.AnswerTask:output_type -> reparto.v1.AnswerTaskResponse
-	48,  // 163: reparto.v1.TaskService.SendSignal:output_type -> reparto.v1.SendSignalResponse
-	50,  // 164: reparto.v1.TaskService.RetryTask:output_type -> reparto.v1.RetryTaskResponse
-	52,  // 165: reparto.v1.TaskService.RepairTask:output_type -> reparto.v1.RepairTaskResponse
-	56,  // 166: reparto.v1.TaskService.RescheduleTask:output_type -> reparto.v1.RescheduleTaskResponse
-	60,  // 167: reparto.v1.TaskService.DeleteTask:output_type -> reparto.v1.DeleteTaskResponse
-	62,  // 168: reparto.v1.TaskService.CancelTasks:output_type -> reparto.v1.CancelTasksResponse
-	64,  // 169: reparto.v1.TaskService.RetryTasks:output_type -> reparto.v1.RetryTasksResponse
-	58,  // 170: reparto.v1.TaskService.RescheduleTasks:output_type -> reparto.v1.RescheduleTasksResponse
-	66,  // 171: reparto.v1.TaskService.DeleteTasks:output_type -> reparto.v1.DeleteTasksResponse
-	68,  // 172: reparto.v1.TaskService.ListFailureReasons:output_type -> reparto.v1.ListFailureReasonsResponse
-	71,  // 173: reparto.v1.TaskService.ExplainTask:output_type -> reparto.v1.ExplainTaskResponse
-	73,  // 174: reparto.v1.TaskService.RunTask:output_type -> reparto.v1.RunTaskResponse
-	75,  // 175: reparto.v1.TaskService.WatchTasks:output_type -> reparto.v1.WatchTasksResponse
-	79,  // 176: reparto.v1.TaskService.ReadOutput:output_type -> reparto.v1.ReadOutputResponse
-	153, // [153:177] is the sub-list for method output_type
-	129, // [129:153] is the sub-list for method input_type
-	129, // [129:129] is the sub-list for extension type_name
-	129, // [129:129] is the sub-list for extension extendee
-	0,   // [0:129] is the sub-list for field type_name
+	18,  // 78: reparto.v1.GetTaskResponse.options:type_name -> reparto.v1.EnqueueTask
+	88,  // 79: reparto.v1.WaitTaskRequest.timeout:type_name -> google.protobuf.Duration
+	3,   // 80: reparto.v1.WaitTaskRequest.view:type_name -> reparto.v1.TaskView
+	29,  // 81: reparto.v1.WaitTaskResponse.task:type_name -> reparto.v1.Task
+	0,   // 82: reparto.v1.ListTasksRequest.state:type_name -> reparto.v1.TaskState
+	41,  // 83: reparto.v1.ListTasksRequest.filter:type_name -> reparto.v1.TaskFilter
+	4,   // 84: reparto.v1.ListTasksRequest.order:type_name -> reparto.v1.TaskOrder
+	0,   // 85: reparto.v1.TaskFilter.state:type_name -> reparto.v1.TaskState
+	90,  // 86: reparto.v1.TaskFilter.enqueued_from:type_name -> google.protobuf.Timestamp
+	90,  // 87: reparto.v1.TaskFilter.enqueued_before:type_name -> google.protobuf.Timestamp
+	87,  // 88: reparto.v1.TaskFilter.metadata:type_name -> reparto.v1.TaskFilter.MetadataEntry
+	90,  // 89: reparto.v1.TaskFilter.changed_before:type_name -> google.protobuf.Timestamp
+	29,  // 90: reparto.v1.ListTasksResponse.tasks:type_name -> reparto.v1.Task
+	29,  // 91: reparto.v1.CancelTaskResponse.task:type_name -> reparto.v1.Task
+	10,  // 92: reparto.v1.AnswerTaskRequest.failure:type_name -> reparto.v1.Failure
+	29,  // 93: reparto.v1.AnswerTaskResponse.task:type_name -> reparto.v1.Task
+	29,  // 94: reparto.v1.RetryTaskResponse.task:type_name -> reparto.v1.Task
+	54,  // 95: reparto.v1.RetryTaskResponse.dependents:type_name -> reparto.v1.RetriedDependents
+	53,  // 96: reparto.v1.RetryTaskResponse.plan:type_name -> reparto.v1.RetryPlan
+	49,  // 97: reparto.v1.RepairTaskRequest.retry:type_name -> reparto.v1.RetryTaskRequest
+	50,  // 98: reparto.v1.RepairTaskResponse.retry:type_name -> reparto.v1.RetryTaskResponse
+	90,  // 99: reparto.v1.RescheduleTaskRequest.run_at:type_name -> google.protobuf.Timestamp
+	88,  // 100: reparto.v1.RescheduleTaskRequest.delay:type_name -> google.protobuf.Duration
+	88,  // 101: reparto.v1.RescheduleTaskRequest.time_to_live:type_name -> google.protobuf.Duration
+	29,  // 102: reparto.v1.RescheduleTaskResponse.task:type_name -> reparto.v1.Task
+	41,  // 103: reparto.v1.RescheduleTasksRequest.filter:type_name -> reparto.v1.TaskFilter
+	90,  // 104: reparto.v1.RescheduleTasksRequest.run_at:type_name -> google.protobuf.Timestamp
+	88,  // 105: reparto.v1.RescheduleTasksRequest.delay:type_name -> google.protobuf.Duration
+	88,  // 106: reparto.v1.RescheduleTasksRequest.time_to_live:type_name -> google.protobuf.Duration
+	41,  // 107: reparto.v1.CancelTasksRequest.filter:type_name -> reparto.v1.TaskFilter
+	41,  // 108: reparto.v1.RetryTasksRequest.filter:type_name -> reparto.v1.TaskFilter
+	54,  // 109: reparto.v1.RetryTasksResponse.dependents:type_name -> reparto.v1.RetriedDependents
+	41,  // 110: reparto.v1.DeleteTasksRequest.filter:type_name -> reparto.v1.TaskFilter
+	41,  // 111: reparto.v1.ListFailureReasonsRequest.filter:type_name -> reparto.v1.TaskFilter
+	69,  // 112: reparto.v1.ListFailureReasonsResponse.reasons:type_name -> reparto.v1.FailureReason
+	90,  // 113: reparto.v1.FailureReason.last_time:type_name -> google.protobuf.Timestamp
+	0,   // 114: reparto.v1.ExplainTaskResponse.state:type_name -> reparto.v1.TaskState
+	90,  // 115: reparto.v1.ExplainTaskResponse.run_at:type_name -> google.protobuf.Timestamp
+	88,  // 116: reparto.v1.ExplainTaskResponse.running_for:type_name -> google.protobuf.Duration
+	88,  // 117: reparto.v1.ExplainTaskResponse.last_heard_ago:type_name -> google.protobuf.Duration
+	90,  // 118: reparto.v1.ExplainTaskResponse.scheduled_time:type_name -> google.protobuf.Timestamp
+	21,  // 119: reparto.v1.ExplainTaskResponse.waiting:type_name -> reparto.v1.Waiting
+	22,  // 120: reparto.v1.ExplainTaskResponse.cause:type_name -> reparto.v1.Cause
+	32,  // 121: reparto.v1.ExplainTaskResponse.running_step:type_name -> reparto.v1.StepTry
+	18,  // 122: reparto.v1.RunTaskRequest.task:type_name -> reparto.v1.EnqueueTask
+	88,  // 123: reparto.v1.RunTaskRequest.wait:type_name -> google.protobuf.Duration
+	29,  // 124: reparto.v1.RunTaskResponse.task:type_name -> reparto.v1.Task
+	29,  // 125: reparto.v1.WatchTasksResponse.task:type_name -> reparto.v1.Task
+	76,  // 126: reparto.v1.OutputItem.progress:type_name -> reparto.v1.TaskProgress
+	5,   // 127: reparto.v1.ReadOutputRequest.kinds:type_name -> reparto.v1.OutputKind
+	77,  // 128: reparto.v1.ReadOutputResponse.items:type_name -> reparto.v1.OutputItem
+	29,  // 129: reparto.v1.ReadOutputResponse.task:type_name -> reparto.v1.Task
+	6,   // 130: reparto.v1.TaskService.Submit:input_type -> reparto.v1.SubmitRequest
+	6,   // 131: reparto.v1.TaskService.StreamCall:input_type -> reparto.v1.SubmitRequest
+	11,  // 132: reparto.v1.TaskService.SubmitStream:input_type -> reparto.v1.SubmitStreamRequest
+	17,  // 133: reparto.v1.TaskService.Enqueue:input_type -> reparto.v1.EnqueueRequest
+	26,  // 134: reparto.v1.TaskService.EnqueueStream:input_type -> reparto.v1.EnqueueStreamRequest
+	36,  // 135: reparto.v1.TaskService.GetTask:input_type -> reparto.v1.GetTaskRequest
+	38,  // 136: reparto.v1.TaskService.WaitTask:input_type -> reparto.v1.WaitTaskRequest
+	40,  // 137: reparto.v1.TaskService.ListTasks:input_type -> reparto.v1.ListTasksRequest
+	43,  // 138: reparto.v1.TaskService.CancelTask:input_type -> reparto.v1.CancelTaskRequest
+	45,  // 139: reparto.v1.TaskService.AnswerTask:input_type -> reparto.v1.AnswerTaskRequest
+	47,  // 140: reparto.v1.TaskService.SendSignal:input_type -> reparto.v1.SendSignalRequest
+	49,  // 141: reparto.v1.TaskService.RetryTask:input_type -> reparto.v1.RetryTaskRequest
+	51,  // 142: reparto.v1.TaskService.RepairTask:input_type -> reparto.v1.RepairTaskRequest
+	55,  // 143: reparto.v1.TaskService.RescheduleTask:input_type -> reparto.v1.RescheduleTaskRequest
+	59,  // 144: reparto.v1.TaskService.DeleteTask:input_type -> reparto.v1.DeleteTaskRequest
+	61,  // 145: reparto.v1.TaskService.CancelTasks:input_type -> reparto.v1.CancelTasksRequest
+	63,  // 146: reparto.v1.TaskService.RetryTasks:input_type -> reparto.v1.RetryTasksRequest
+	57,  // 147: reparto.v1.TaskService.RescheduleTasks:input_type -> reparto.v1.RescheduleTasksRequest
+	65,  // 148: reparto.v1.TaskService.DeleteTasks:input_type -> reparto.v1.DeleteTasksRequest
+	67,  // 149: reparto.v1.TaskService.ListFailureReasons:input_type -> reparto.v1.ListFailureReasonsRequest
+	70,  // 150: reparto.v1.TaskService.ExplainTask:input_type -> reparto.v1.ExplainTaskRequest
+	72,  // 151: reparto.v1.TaskService.RunTask:input_type -> reparto.v1.RunTaskRequest
+	74,  // 152: reparto.v1.TaskService.WatchTasks:input_type -> reparto.v1.WatchTasksRequest
+	78,  // 153: reparto.v1.TaskService.ReadOutput:input_type -> reparto.v1.ReadOutputRequest
+	7,   // 154: reparto.v1.TaskService.Submit:output_type -> reparto.v1.SubmitResponse
+	8,   // 155: reparto.v1.TaskService.StreamCall:output_type -> reparto.v1.StreamCallResponse
+	13,  // 156: reparto.v1.TaskService.SubmitStream:output_type -> reparto.v1.SubmitStreamResponse
+	25,  // 157: reparto.v1.TaskService.Enqueue:output_type -> reparto.v1.EnqueueResponse
+	27,  // 158: reparto.v1.TaskService.EnqueueStream:output_type -> reparto.v1.EnqueueStreamResponse
+	37,  // 159: reparto.v1.TaskService.GetTask:output_type -> reparto.v1.GetTaskResponse
+	39,  // 160: reparto.v1.TaskService.WaitTask:output_type -> reparto.v1.WaitTaskResponse
+	42,  // 161: reparto.v1.TaskService.ListTasks:output_type -> reparto.v1.ListTasksResponse
+	44,  // 162: reparto.v1.TaskService.CancelTask:output_type -> reparto.v1.CancelTaskResponse
+	46,  // 163: reparto.v1.TaskService.AnswerTask:output_type -> reparto.v1.AnswerTaskResponse
+	48,  // 164: reparto.v1.TaskService.SendSignal:output_type -> reparto.v1.SendSignalResponse
+	50,  // 165: reparto.v1.TaskService.RetryTask:output_type -> reparto.v1.RetryTaskResponse
+	52,  // 166: reparto.v1.TaskService.RepairTask:output_type -> reparto.v1.RepairTaskResponse
+	56,  // 167: reparto.v1.TaskService.RescheduleTask:output_type -> reparto.v1.RescheduleTaskResponse
+	60,  // 168: reparto.v1.TaskService.DeleteTask:output_type -> reparto.v1.DeleteTaskResponse
+	62,  // 169: reparto.v1.TaskService.CancelTasks:output_type -> reparto.v1.CancelTasksResponse
+	64,  // 170: reparto.v1.TaskService.RetryTasks:output_type -> reparto.v1.RetryTasksResponse
+	58,  // 171: reparto.v1.TaskService.RescheduleTasks:output_type -> reparto.v1.RescheduleTasksResponse
+	66,  // 172: reparto.v1.TaskService.DeleteTasks:output_type -> reparto.v1.DeleteTasksResponse
+	68,  // 173: reparto.v1.TaskService.ListFailureReasons:output_type -> reparto.v1.ListFailureReasonsResponse
+	71,  // 174: reparto.v1.TaskService.ExplainTask:output_type -> reparto.v1.ExplainTaskResponse
+	73,  // 175: reparto.v1.TaskService.RunTask:output_type -> reparto.v1.RunTaskResponse
+	75,  // 176: reparto.v1.TaskService.WatchTasks:output_type -> reparto.v1.WatchTasksResponse
+	79,  // 177: reparto.v1.TaskService.ReadOutput:output_type -> reparto.v1.ReadOutputResponse
+	154, // [154:178] is the sub-list for method output_type
+	130, // [130:154] is the sub-list for method input_type
+	130, // [130:130] is the sub-list for extension type_name
+	130, // [130:130] is the sub-list for extension extendee
+	0,   // [0:130] is the sub-list for field type_name
 }
 
 func init() { file_reparto_v1_task_proto_init() }

@@ -457,24 +457,28 @@ class FailureReason(_message.Message):
     def __init__(self, function: _Optional[str] = ..., reason: _Optional[str] = ..., tasks: _Optional[int] = ..., last_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., last_task_id: _Optional[str] = ..., last_message: _Optional[str] = ..., error_type: _Optional[str] = ...) -> None: ...
 
 class GetTaskRequest(_message.Message):
-    __slots__ = ["blobs", "steps", "task_id", "value_of", "view"]
+    __slots__ = ["blobs", "options", "steps", "task_id", "value_of", "view"]
     BLOBS_FIELD_NUMBER: _ClassVar[int]
+    OPTIONS_FIELD_NUMBER: _ClassVar[int]
     STEPS_FIELD_NUMBER: _ClassVar[int]
     TASK_ID_FIELD_NUMBER: _ClassVar[int]
     VALUE_OF_FIELD_NUMBER: _ClassVar[int]
     VIEW_FIELD_NUMBER: _ClassVar[int]
     blobs: bool
+    options: bool
     steps: bool
     task_id: str
     value_of: str
     view: TaskView
-    def __init__(self, task_id: _Optional[str] = ..., view: _Optional[_Union[TaskView, str]] = ..., blobs: bool = ..., steps: bool = ..., value_of: _Optional[str] = ...) -> None: ...
+    def __init__(self, task_id: _Optional[str] = ..., view: _Optional[_Union[TaskView, str]] = ..., blobs: bool = ..., steps: bool = ..., value_of: _Optional[str] = ..., options: bool = ...) -> None: ...
 
 class GetTaskResponse(_message.Message):
-    __slots__ = ["task"]
+    __slots__ = ["options", "task"]
+    OPTIONS_FIELD_NUMBER: _ClassVar[int]
     TASK_FIELD_NUMBER: _ClassVar[int]
+    options: EnqueueTask
     task: Task
-    def __init__(self, task: _Optional[_Union[Task, _Mapping]] = ...) -> None: ...
+    def __init__(self, task: _Optional[_Union[Task, _Mapping]] = ..., options: _Optional[_Union[EnqueueTask, _Mapping]] = ...) -> None: ...
 
 class Input(_message.Message):
     __slots__ = ["digest", "end_us", "failure", "name", "result", "result_download", "state", "task_id", "unseen"]

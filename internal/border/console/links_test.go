@@ -2,8 +2,6 @@ package console
 
 import (
 	"context"
-	"net/http"
-	"net/http/httptest"
 	"slices"
 	"strings"
 	"sync"
@@ -14,12 +12,6 @@ import (
 	"reparto/internal/store/memory"
 	"reparto/internal/test/testkit"
 )
-
-// as returns the clients of a principal; of any caller for "", if callers are not identified.
-func (s *site) as(principal string) *clients {
-	r := httptest.NewRequestWithContext(s.t.Context(), http.MethodGet, s.url, nil)
-	return newClients(r, s.console.o.Connect(r, s.tokens[principal]))
-}
 
 // pageLinks returns the links of a page.
 func (s *site) pageLinks(path string) []string {
@@ -41,7 +33,7 @@ func (s *site) attachWorker(functions ...string) {
 func (s *site) awaitCounts(queued, running int64) {
 	s.t.Helper()
 	testkit.Eventually(s.t, "the balancer has the tasks", func() bool {
-		info, err := s.as("").admin.GetServerInfo(s.t.Context(), &pb.GetServerInfoRequest{})
+		info, err := s.other().admin.GetServerInfo(s.t.Context(), &pb.GetServerInfoRequest{})
 		return err == nil && info.GetQueued() == queued && info.GetRunning() == running
 	})
 }
@@ -54,7 +46,7 @@ func TestPages_OnlyCalls_LinkNeitherThemNorEmptyLists(t *testing.T) {
 	defer calls.Wait()
 	defer cancel()
 	for _, id := range []string{"call-1", "call-2", "call-3"} {
-		calls.Go(func() { _, _ = s.as("").tasks.Submit(ctx, &pb.SubmitRequest{Function: "f", TaskId: id}) }) // is cancelled
+		calls.Go(func() { _, _ = s.other().tasks.Submit(ctx, &pb.SubmitRequest{Function: "f", TaskId: id}) }) // is cancelled
 	}
 	s.awaitCounts(2, 1)
 
@@ -76,7 +68,7 @@ func TestPages_StoredTasks_LinkThemAndTheirLists(t *testing.T) {
 	s := open(t, memory.New(), nil)
 	s.attachWorker("f")
 	jobs := []*pb.EnqueueTask{{Function: "f", TaskId: "job-1"}, {Function: "f", TaskId: "job-2"}}
-	if _, err := s.as("").tasks.Enqueue(t.Context(), &pb.EnqueueRequest{Tasks: jobs}); err != nil {
+	if _, err := s.other().tasks.Enqueue(t.Context(), &pb.EnqueueRequest{Tasks: jobs}); err != nil {
 		t.Fatal(err)
 	}
 	s.awaitCounts(1, 1)
@@ -92,11 +84,8 @@ func TestPages_StoredTasks_LinkThemAndTheirLists(t *testing.T) {
 
 func TestSchedule_TaskOfARunIsGone_IsNotLinked(t *testing.T) {
 	s := open(t, memory.New(), nil)
-	api, ctx := s.as(""), t.Context()
-	schedule := &pb.Schedule{ScheduleId: "s", Cron: []string{"0 3 * * *"}, Task: &pb.EnqueueTask{Function: "f"}}
-	if _, err := api.schedules.PutSchedule(ctx, &pb.PutScheduleRequest{Schedule: schedule}); err != nil {
-		t.Fatal(err)
-	}
+	api, ctx := s.other(), t.Context()
+	s.putSchedule("s")
 	if _, err := api.schedules.TriggerSchedule(ctx, &pb.TriggerScheduleRequest{ScheduleId: "s"}); err != nil {
 		t.Fatal(err)
 	}

@@ -152,6 +152,7 @@ func logged(form url.Values) string {
 	form = maps.Clone(form)
 	delete(form, "payload")
 	delete(form, "answer")
+	delete(form, "options") // they may have the metadata of a callback
 	maps.DeleteFunc(form, func(name string, _ []string) bool {
 		return slices.Contains(carriedFields, name) || strings.HasPrefix(name, "shown-")
 	})

@@ -228,12 +228,18 @@ func parseMetadata(text string) (pairs map[string]string, err error) {
 // maxLinked is the size of the longest metadata that is a link; proxies refuse long addresses.
 const maxLinked = 1000
 
-// metadataPath returns the list of the tasks that have a pair; empty if the pair is too long.
-func metadataPath(key, value string) string {
+// metadataPair returns a pair as parseMetadata reads it.
+func metadataPair(key, value string) string {
 	pair := key + "=" + value
 	if strings.Contains(key, "=") || strings.ContainsFunc(pair, func(r rune) bool { return r == ' ' || r == '"' || !unicode.IsPrint(r) }) {
-		pair = strconv.Quote(key) + "=" + strconv.Quote(value)
+		return strconv.Quote(key) + "=" + strconv.Quote(value)
 	}
+	return pair
+}
+
+// metadataPath returns the list of the tasks that have a pair; empty if the pair is too long.
+func metadataPath(key, value string) string {
+	pair := metadataPair(key, value)
 	if len(pair) > maxLinked {
 		return ""
 	}

@@ -1,37 +1,36 @@
 package console
 
 import (
+	"fmt"
 	"strings"
-	"unicode/utf8"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
-	"google.golang.org/protobuf/types/known/durationpb"
 
+	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
-	"reparto/internal/core/task"
-	"reparto/internal/text/parse"
-	"reparto/internal/wire/jsonstring"
 )
 
 // tryData is the data of the template "try".
 type tryData struct {
-	Function, Payload, Limit, Problem string
-	Functions                         []string // suggestions
-	// Mark is the task.PayloadMark of the original. It does not match an edited payload.
-	Mark string
+	taskForm
+	Functions []string // suggestions
+	// Original is the page of the task that is copied. Refusal says why it can't be; the page then has no form.
+	Original, Refusal string
+	IsPiped           bool
 }
 
 // try shows the form, filled in from the task in the query if there is one.
 func (p *page) try() (any, error) {
-	d := &tryData{Function: p.r.FormValue("function"), Payload: p.r.FormValue("payload"), Limit: "300"}
-	if id := p.r.FormValue("task"); id != "" {
-		resp, err := p.api.tasks.GetTask(p.r.Context(), &pb.GetTaskRequest{TaskId: id, View: pb.TaskView_TASK_VIEW_FULL, Blobs: true})
-		if err != nil {
+	if !p.May.Submit {
+		return nil, status.Error(codes.PermissionDenied, "the caller may not submit tasks: give its principal submit")
+	}
+	d := &tryData{}
+	d.Function, d.Payload, d.Limit = p.r.FormValue("function"), p.r.FormValue("payload"), "300"
+	id := p.r.FormValue("task")
+	if id != "" && p.rejected == nil { // a form that is shown again needs no original, which may be gone
+		if err := p.copyTask(d, id); err != nil {
 			return nil, err
-		}
-		if d.Function = resp.Task.Function; utf8.Valid(resp.Task.Payload) && len(resp.Task.Payload) <= maxShown {
-			d.Payload, d.Mark = string(resp.Task.Payload), resp.GetTask().GetMetadata()[task.PayloadMark]
 		}
 	}
 	if p.May.Observe {
@@ -40,37 +39,86 @@ func (p *page) try() (any, error) {
 			return nil, err
 		}
 		for _, f := range resp.Functions {
-			d.Functions = append(d.Functions, f.Name)
+			if p.MayEnqueue(f.Name) {
+				d.Functions = append(d.Functions, f.Name)
+			}
 		}
 	}
 	return d, nil
 }
 
+// maxEditable is the size of the largest payload that fits into the form, however a browser encodes it.
+const maxEditable = (maxPayloadForm - maxForm) / 3
+
+// copyTask fills in the form from a task, or says why that is impossible.
+func (p *page) copyTask(d *tryData, id string) error {
+	req := &pb.GetTaskRequest{TaskId: id, View: pb.TaskView_TASK_VIEW_FULL, Blobs: true, Options: true}
+	resp, err := p.api.tasks.GetTask(p.r.Context(), req)
+	if err != nil {
+		return err
+	}
+	t := resp.GetTask()
+	d.Original, d.IsPiped = taskPath(id), t.GetAfter().GetPipe()
+	size := max(int64(len(t.GetPayload())), t.GetPayloadBlob().GetSizeBytes())
+	most := min(maxEditable, p.info.GetLimits().GetMaxPayloadBytes())
+	switch {
+	case t.GetContentWithheld():
+		d.Refusal = p.T["CopyIsWithheld"]
+		return nil
+	case d.IsPiped:
+		t.Payload = nil // a manual task shows the result of its dependency there
+	case size > most:
+		d.Refusal = fmt.Sprintf(p.T["CopyIsTooLarge"], p.number(size), p.number(most))
+		return nil
+	case t.GetPayloadBlob() != nil:
+		req.Blobs = false // the balancer then fetches the payload
+		if resp, err = p.api.tasks.GetTask(p.r.Context(), req); err != nil {
+			return err
+		}
+	}
+	copied := resp.GetOptions()
+	copied.Payload, copied.Metadata = resp.GetTask().GetPayload(), resp.GetTask().GetMetadata()
+	d.taskForm, err = formOf(copied)
+	return err
+}
+
+// taskFields are the fields of the form that the balancer's refusals concern.
+var taskFields = map[reason.Reason]string{
+	reason.Function: "function", reason.MayNotSubmit: "function", reason.Payload: "payload",
+	reason.PayloadTooLarge: "payload", reason.TimeToLive: "limit", reason.Key: "key", reason.Priority: "priority",
+	reason.Metadata: "metadata",
+}
+
 // submit enqueues the task of the form. The page of the task then shows its progress.
 func (a *action) submit() (outcome, error) {
-	text := a.r.PostFormValue("limit")
-	if _, err := parse.Int(text, 64); err == nil {
-		text += "s"
-	}
-	limit, err := parse.Duration(text)
-	if err != nil || limit <= 0 {
-		return outcome{}, status.Error(codes.InvalidArgument, "the time limit must be a number of seconds from 1, or a duration such as 5m")
-	}
-	// A browser sends each line break of a text area as CR LF.
-	payload := strings.ReplaceAll(a.r.PostFormValue("payload"), "\r\n", "\n")
-	var metadata map[string]string
-	if mark := a.r.PostFormValue("mark"); mark != "" && mark == jsonstring.Mark([]byte(payload)) {
-		metadata = map[string]string{task.PayloadMark: mark}
-	}
-	resp, err := a.api.tasks.Enqueue(a.r.Context(), &pb.EnqueueRequest{Tasks: []*pb.EnqueueTask{{
-		Function: strings.TrimSpace(a.r.PostFormValue("function")), Payload: []byte(payload), TimeToLive: durationpb.New(limit),
-		Metadata: metadata,
-	}}})
+	form := readTaskForm(a.r.PostForm)
+	t, err := form.task()
 	if err != nil {
 		return outcome{}, err
 	}
-	if refused := resp.Results[0].Error; refused != nil {
-		return outcome{}, status.Error(codes.Code(refused.Code), refused.Message)
+	resp, err := a.api.tasks.Enqueue(a.r.Context(), &pb.EnqueueRequest{Tasks: []*pb.EnqueueTask{t}})
+	if err != nil {
+		return outcome{}, atFieldOf(taskFields, err)
 	}
-	return outcome{next: taskPath(resp.GetResults()[0].GetTaskId())}, nil
+	result := resp.GetResults()[0]
+	if result.GetError() != nil {
+		return outcome{}, form.refusal(result.GetError())
+	}
+	return outcome{next: taskPath(result.GetTaskId())}, nil
+}
+
+// refusal returns the balancer's refusal of the task as the error of a field. One that concerns none, such as a full
+// queue, stands at the function, so that the user keeps what was typed.
+func (f *taskForm) refusal(refused *pb.Error) error {
+	field, isKnown := taskFields[reason.Reason(refused.GetReason())]
+	code := codes.Code(refused.GetCode())
+	isAboutTheTask := code != codes.ResourceExhausted && code != codes.Unavailable
+	switch {
+	case isKnown:
+	case isAboutTheTask && strings.TrimSpace(f.Options) != "":
+		field = "options"
+	default:
+		field = "function"
+	}
+	return &fieldError{field, refused.GetMessage()}
 }

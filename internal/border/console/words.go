@@ -18,6 +18,7 @@ var words = func() map[string]text {
 	maps.Copy(all, taskWords)
 	maps.Copy(all, runWords)
 	maps.Copy(all, findWords)
+	maps.Copy(all, tryWords)
 	return all
 }()
 

@@ -286,7 +286,7 @@ async def test_list_selects_and_orders(client):
         ({"state": "queued", "function": "absent"}, "c"),
         ({"key": "k"}, "b"),
         ({"reason": "NEGATIVE"}, "a2"),
-        ({"error_message": (await client.get("a2")).failure.message[1:]}, "a2"),
+        ({"error_message": "is negative"}, "a2"),
         ({"error_message": "no such text"}, ""),
         ({"id_prefix": "a", "function": "absent"}, "a1"),
         ({"metadata": {"room": "7"}}, "b"),

@@ -23,7 +23,7 @@ const (
 
 // failureCount counts failed tasks, and remembers the latest one.
 type failureCount struct {
-	tasks               int64
+	tasks, children     int64
 	lastTime            time.Time
 	lastID, lastMessage string
 }
@@ -33,6 +33,7 @@ func (c *failureCount) add(more failureCount) {
 		c.lastTime, c.lastID, c.lastMessage = more.lastTime, more.lastID, more.lastMessage
 	}
 	c.tasks += more.tasks
+	c.children += more.children
 }
 
 // failureCause is what the tasks of a failureGroup have in common.
@@ -71,7 +72,10 @@ func (all *failureGroups) add(tasks []*pb.Task) {
 			g.byMessage[message] = &failureCount{}
 			all.messageBytes += len(message)
 		}
-		one := failureCount{1, t.GetFinishTime().AsTime(), t.GetTaskId(), message}
+		one := failureCount{tasks: 1, lastTime: t.GetFinishTime().AsTime(), lastID: t.GetTaskId(), lastMessage: message}
+		if t.GetParentId() != "" {
+			one.children = 1
+		}
 		g.add(one)
 		g.byMessage[message].add(one)
 	}

@@ -104,3 +104,12 @@ func TestFailures_EachMessageIsUnique_ShowsAFewAndCountsTheRest(t *testing.T) {
 		t.Errorf("the page does not count the others: %s", page)
 	}
 }
+
+func TestFailures_HandledChildHasTheSameError_IsNeitherCountedNorListed(t *testing.T) {
+	store, parent := memory.New(), plain("order", task.Succeeded, "", nil)
+	alone, handled := plain("charge", task.Failed, "ERROR", nil), plain("charge", task.Failed, "ERROR", parent)
+	storetest.Write(t, store, storetest.New(parent), storetest.New(alone), storetest.New(handled))
+	if got := open(t, store, nil).failureCounts("failures"); !slices.Equal(got, []string{"1"}) {
+		t.Errorf("the rows have the counts %v", got)
+	}
+}

@@ -92,6 +92,9 @@ func (p *page) groupRow(f filter, g *failureGroup) groupRow {
 
 // failureRow describes the tasks that a filter selects.
 func (p *page) failureRow(f filter, count failureCount) failureRow {
+	if count.children == 0 { // else the filter would also select the children that the count leaves out
+		f.NoParent, f.Children = "true", ""
+	}
 	row := failureRow{
 		Function: f.Function, Reason: cause(f.Reason, f.ErrorType), Message: short(f.ErrorMessage, 200),
 		Count: p.number(count.tasks), LastID: count.lastID, Last: p.ago(timestamppb.New(count.lastTime)),

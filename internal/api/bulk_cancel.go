@@ -11,7 +11,7 @@ import (
 )
 
 // CancelTasks implements TaskService. No selected task may start because another has ended. So the
-// first call holds all that wait for other tasks or in a line, and running tasks, whose end frees a
+// first call freezes all that wait for other tasks or in a line, and running tasks, whose end frees a
 // slot, are left to the end of the last call.
 func (s *Tasks) CancelTasks(ctx context.Context, req *pb.CancelTasksRequest) (_ *pb.CancelTasksResponse, err error) {
 	if !req.GetDryRun() {
@@ -37,11 +37,11 @@ func (s *Tasks) CancelTasks(ctx context.Context, req *pb.CancelTasksRequest) (_ 
 	case dry:
 		return cancelResponse(&bulk{matched: int64(len(found)), next: next}, leftOut), nil
 	}
-	if err := s.hold(ctx, found); err != nil {
+	if err := s.freeze(ctx, found); err != nil {
 		return nil, failed(ctx, s.log.log, err)
 	}
 	if next != "" {
-		if err := s.holdRest(ctx, q, next); err != nil {
+		if err := s.freezeRest(ctx, q, next); err != nil {
 			return nil, err
 		}
 		return s.cancelPage(ctx, q, "")
@@ -102,10 +102,10 @@ func (s *Tasks) cancelPage(ctx context.Context, q task.Query, token string) (*pb
 	if err != nil {
 		return nil, err
 	}
-	renewalIsDue := token != "" && time.Now().Truncate(holdRenewal).After(began) // the first call has just held all
+	renewalIsDue := token != "" && time.Now().Truncate(freezeRenewal).After(began) // the first call has just frozen all
 	switch {
 	case next != "" && renewalIsDue:
-		err = s.holdRest(ctx, q, next)
+		err = s.freezeRest(ctx, q, next)
 	case next == "" && secondPass:
 		err = s.scanAll(ctx, q, "", func(some []task.Record) error {
 			// The cancellations have stored callbacks, which must run.
@@ -120,14 +120,14 @@ func (s *Tasks) cancelPage(ctx context.Context, q task.Query, token string) (*pb
 	return cancelResponse(b, leftOut), nil
 }
 
-// holdRenewal is how often a long bulk cancel holds its remaining tasks again. Its calls share no state, so a
+// freezeRenewal is how often a long bulk cancel freezes its remaining tasks again. Its calls share no state, so a
 // call does that if the clock passes a multiple of this time meanwhile.
-const holdRenewal = dispatch.FreezeTime / 4
+const freezeRenewal = dispatch.FreezeTime / 4
 
-// holdRest holds the tasks of all pages from token on.
-func (s *Tasks) holdRest(ctx context.Context, q task.Query, token string) error {
+// freezeRest freezes the tasks of all pages from token on.
+func (s *Tasks) freezeRest(ctx context.Context, q task.Query, token string) error {
 	q.Among = 1 << task.Scheduled // the index spares it a backlog of queued tasks
-	return s.scanAll(ctx, q, token, func(some []task.Record) error { return s.hold(ctx, some) })
+	return s.scanAll(ctx, q, token, func(some []task.Record) error { return s.freeze(ctx, some) })
 }
 
 // scanAll is like scanRemovable, but continues to the last task.
@@ -139,14 +139,14 @@ func (s *Tasks) scanAll(ctx context.Context, q task.Query, token string, use fun
 	}
 }
 
-// hold holds those of the tasks that the end of another could release. Under keep-latest, such a task
-// is SCHEDULED although it is due, or until the end of its hold.
-func (s *Tasks) hold(ctx context.Context, tasks []task.Record) error {
+// freeze freezes those of the tasks that the end of another could release. Under keep-latest, such a task
+// is SCHEDULED although it is due, or until the end of its freeze.
+func (s *Tasks) freeze(ctx context.Context, tasks []task.Record) error {
 	var waiting []task.Record
 	for i := range tasks {
 		r := &tasks[i]
-		dueOrHeld := time.Until(r.Due) < dispatch.FreezeTime+clockSkew
-		forItsKey := r.State == task.Scheduled && (dueOrHeld || s.backend.LineKind(r.Function) != task.NoLine)
+		dueOrFrozen := time.Until(r.Due) < dispatch.FreezeTime+clockSkew
+		forItsKey := r.State == task.Scheduled && (dueOrFrozen || s.backend.LineKind(r.Function) != task.NoLine)
 		if r.Waiting() || r.AwaitsChildren() || forItsKey {
 			waiting = append(waiting, *r)
 		}

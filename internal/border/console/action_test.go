@@ -345,6 +345,29 @@ func TestForms_WrongValue_AreShownAgainWithTheErrorAtItsField(t *testing.T) {
 	wantsAgain(t, code, page, "to", "2999", "future")
 }
 
+func TestSearch_WrongValue_ShowsTheFormAgain(t *testing.T) {
+	s := open(t, memory.New(), nil)
+	code, _, page := s.get("tasks?key=acme&metadata=north")
+	wantsAgain(t, code, page, "metadata", `value="north"`, "give key=value")
+	code, _, other := s.get("tasks?key=acme&function=two+words")
+	shows(t, other, "two words", "!Correct the marked field")
+	if code != http.StatusBadRequest || !strings.Contains(page, `value="acme"`) || !strings.Contains(other, `value="acme"`) {
+		t.Errorf("status %d, or a form has lost its key: %s", code, other)
+	}
+}
+
+func TestNewTask_CopyReachesAnotherBalancer_EnqueuesOne(t *testing.T) {
+	s := open(t, memory.New(), nil)
+	form := s.form("try", "try")
+	_, first, _ := form.send("function", "f")
+	s.console.receipts.forget()
+	_, second, _ := form.send("function", "f")
+	_, third, _ := s.form("try", "try").send("function", "f")
+	if !strings.HasPrefix(first, "tasks/") || second != first || third == first {
+		t.Errorf("the form and its copy lead to %s and %s, and another form to %s", first, second, third)
+	}
+}
+
 func (s *site) putSchedule(id string) {
 	s.t.Helper()
 	schedule := &pb.Schedule{
@@ -492,7 +515,9 @@ func TestForm_CopyArrivesDuringTheFirst_WaitsForItsOutcome(t *testing.T) {
 
 func TestReceipts_ManyForms_KeepsTheRecentOnesInBoundedMemory(t *testing.T) {
 	var rs receipts
-	id := func(i int) formID { return formID([]byte(strings.Repeat(" ", 32) + strconv.Itoa(i))[len(strconv.Itoa(i)):]) }
+	id := func(i int) formID {
+		return formID([]byte(strings.Repeat(" ", 32) + strconv.Itoa(i))[len(strconv.Itoa(i)):])
+	}
 	const n = 5*keptReceipts + 1
 	for i := range n {
 		rs.add(id(i), outcome{})

@@ -125,7 +125,7 @@ func (c *Console) addRoutes() {
 	c.page("/console/workers", view{"workers", "Workers", true, (*page).workers})
 	c.page("/console/worker", view{"worker", "Worker", true, (*page).worker})
 	c.page("/console/drain", view{"drain", "Drain", false, (*page).askDrain})
-	c.page("/console/tasks", view{"tasks", "Tasks", false, filtered((*page).listTasks)})
+	c.page("/console/tasks", view{"tasks", "Tasks", false, filtered((*page).tasks)})
 	c.page("/console/tasks/{id}", view{"task", "Task", true, (*page).task})
 	c.page("/console/find", view{"find", "Search", false, (*page).find})
 	c.page("/console/retry", view{"retryFrom", "RetryFromStep", false, (*page).askRetryFrom})

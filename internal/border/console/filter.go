@@ -180,16 +180,16 @@ func (f *filter) wire() (to *pb.TaskFilter, err error) {
 		return nil, status.Errorf(codes.InvalidArgument, "%q is no state", short(f.State, 50))
 	}
 	if to.EnqueuedFrom, err = parseTime(f.From); err != nil {
-		return nil, err
+		return nil, atField("from", err)
 	}
 	if to.EnqueuedBefore, err = parseTime(f.To); err != nil {
-		return nil, err
+		return nil, atField("to", err)
 	}
 	if to.ChangedBefore, err = parseTime(f.ChangedBefore); err != nil {
-		return nil, err
+		return nil, atField("changed_before", err)
 	}
 	if to.Metadata, err = parseMetadata(f.Metadata); err != nil {
-		return nil, err
+		return nil, atField("metadata", err)
 	}
 	return to, nil
 }

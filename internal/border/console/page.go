@@ -2,13 +2,14 @@ package console
 
 import (
 	"bytes"
-	"crypto/rand"
+	"cmp"
 	"errors"
 	"io"
 	"net/http"
 	"net/url"
 	"time"
 
+	"github.com/google/uuid"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
@@ -44,7 +45,7 @@ type pageData struct {
 	// Settles means that a click has led to the page, so that a second click may land on it. Its buttons then ignore
 	// the pointer for a moment.
 	Settles  bool
-	ticket   string        // random, for the forms of the page
+	ticket   string        // unique, for the forms of the page; it may become the ID of a task
 	rejected *rejectedForm // nil unless the page shows a form again
 	cells
 }
@@ -76,7 +77,7 @@ func (c *Console) newPage(r *http.Request) *page {
 	return &page{c: c, request: request{r}, pageData: pageData{
 		locale: locale{Lang: lang, T: translations[lang]}, Path: r.URL.RequestURI(),
 		Balancer: c.o.Balancer, HasSession: sessionID(r) != "", BySignOn: bySignOn(r),
-		ticket: rand.Text(), rejected: rejectedOf(r),
+		ticket: uuid.Must(uuid.NewV7()).String(), rejected: rejectedOf(r),
 	}}
 }
 
@@ -118,7 +119,7 @@ func (c *Console) page(path string, v view) {
 			return
 		}
 		if p.rejected != nil { // updates would ask for the address of the form
-			p.Live, p.Notice = false, notice{Text: p.T["CorrectField"], Warns: true}
+			p.Live, p.Notice = false, cmp.Or(p.Notice, notice{Text: p.T["CorrectField"], Warns: true})
 			p.write(w, http.StatusBadRequest, v.template)
 			return
 		}

@@ -25,10 +25,10 @@ func (c *Console) connect(r *http.Request) (grpc.ClientConnInterface, error) {
 }
 
 // isActivity reports whether a request comes from something that the user has done, and so keeps the session alive.
-// Those by which an open page updates itself do not. Browsers send the header that isPoll reads to all origins that
-// can have the cookie of a session.
+// Those by which an open page updates itself do not. Browsers send Sec-Fetch-Dest to all origins that can have the
+// cookie of a session, and it is "empty" for the requests of a script.
 func isActivity(r *http.Request) bool {
-	byScript := wantsStream(r) || isPoll(r)
+	byScript := wantsStream(r) || r.Header.Get("Sec-Fetch-Dest") == "empty"
 	return r.Method == http.MethodPost || !byScript
 }
 

@@ -2,6 +2,7 @@ package console
 
 import (
 	"cmp"
+	"errors"
 	"html/template"
 	"net/url"
 	"time"
@@ -43,7 +44,21 @@ type taskRow struct {
 	Shown                                  string // its taskVersion
 }
 
-func (p *page) listTasks() (any, error) {
+// tasks shows the list of tasks. After a wrong value in the filter, it shows only the form, with the error.
+func (p *page) tasks() (any, error) {
+	d, err := p.listTasks()
+	if status.Code(err) != codes.InvalidArgument {
+		return d, err
+	}
+	wrong := &fieldError{problem: status.Convert(err).Message()}
+	if !errors.As(err, &wrong) {
+		p.Notice = notice{Text: clean(wrong.problem), Warns: true}
+	}
+	p.rejected = &rejectedForm{typed: p.r.URL.Query(), fieldError: wrong}
+	return &tasksData{Filter: p.filter(), Orders: p.orderOptions()}, nil
+}
+
+func (p *page) listTasks() (*tasksData, error) {
 	f := p.filter()
 	d := &tasksData{Filter: f, Orders: p.orderOptions(), Changes: p.May.Administer || p.May.Submit}
 	listed := f.listed()

@@ -1,6 +1,7 @@
 package console
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 
@@ -96,6 +97,7 @@ func (a *action) submit() (outcome, error) {
 	if err != nil {
 		return outcome{}, err
 	}
+	t.TaskId = cmp.Or(t.GetTaskId(), a.r.PostFormValue("ticket")) // a copy of the form may reach another balancer
 	resp, err := a.api.tasks.Enqueue(a.r.Context(), &pb.EnqueueRequest{Tasks: []*pb.EnqueueTask{t}})
 	if err != nil {
 		return outcome{}, atFieldOf(taskFields, err)

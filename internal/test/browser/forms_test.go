@@ -75,6 +75,10 @@ var forms = []form{
 		done: "You have set the limits of the function #.", other: "functions limits # --max-running 2", late: "The function # had changed",
 	},
 	{
+		name: "new", page: "try?function=#", button: "Submit", done: "No connected worker offers the function #",
+		other: "pause #", late: "paused",
+	},
+	{
 		name: "drain", prepare: []string{"worker"}, page: "drain?id=#",
 		button: "Drain this", done: "You have asked the worker # to", other: "drain #", late: "Nothing was done. The worker #",
 	},
@@ -208,6 +212,7 @@ func TestForms_DoubleClick_ActOnce(t *testing.T) {
 			"list --function cancel-# --state cancelled":  1,
 			"list --function retry-# --state cancelled":   0,
 			"list --function run-now-# --state queued":    1,
+			"list --function new-#":                       1,
 			"list --function trigger-#":                   1,
 			"list --function backfill-#":                  1,
 		} {

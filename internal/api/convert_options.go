@@ -23,7 +23,8 @@ func optionsToWire(r *task.Record, shown *pb.Task, now time.Time) *pb.EnqueueTas
 	}
 	if b := d.Backoff; b != (task.Backoff{}) {
 		to.Backoff = &pb.Backoff{
-			Initial: optionalSpan(b.Initial), Multiplier: b.Multiplier, Maximum: optionalSpan(b.Maximum), Jitter: b.Jitter,
+			Initial: optionalSpan(b.Initial), Maximum: optionalSpan(b.Maximum),
+			Multiplier: b.Multiplier, Jitter: b.Jitter,
 		}
 	}
 	switch {

@@ -29,8 +29,8 @@ func TestGetTask_Options_AreThoseThatWereEnqueued(t *testing.T) {
 		for i, want := range []*pb.EnqueueTask{
 			{},
 			{
-				Key: "acme", Delay: minutes(1), AttemptTimeout: minutes(2), TimeToLive: minutes(3), Retention: minutes(4),
-				FailedRetention: minutes(5), Unique: "u", UniqueUntilStart: true,
+				Key: "acme", Delay: minutes(1), AttemptTimeout: minutes(2), TimeToLive: minutes(3),
+				Retention: minutes(4), FailedRetention: minutes(5), Unique: "u", UniqueUntilStart: true,
 				Backoff:  &pb.Backoff{Initial: minutes(6), Multiplier: 3, Maximum: minutes(7), Jitter: 0.5},
 				OnFinish: &pb.Callback{Function: "g", Metadata: map[string]string{"a": "b"}},
 			},

@@ -56,9 +56,8 @@ func TestFailures_TwoMessagesOfOneType_AreCountedAndRetriedApart(t *testing.T) {
 	if got := s.failureCounts("failures"); !slices.Equal(got, []string{"40", "25", "15"}) {
 		t.Fatalf("the rows have the counts %v", got)
 	}
-	if _, _, found := s.get("find?q=402"); !strings.Contains(found, "card declined") || strings.Contains(found, "HTTP 503") {
-		t.Errorf("the search for 402 shows %s", found)
-	}
+	_, _, found := s.get("find?q=402")
+	shows(t, found, "card declined", "!HTTP 503")
 
 	_, _, page := s.get("failures")
 	_, _, question := s.get(linksOf(elements(s.parse(page), "tr")[2])[2])

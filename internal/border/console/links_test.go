@@ -46,11 +46,13 @@ func TestPages_OnlyCalls_LinkNeitherThemNorEmptyLists(t *testing.T) {
 	defer calls.Wait()
 	defer cancel()
 	for _, id := range []string{"call-1", "call-2", "call-3"} {
-		calls.Go(func() { _, _ = s.other().tasks.Submit(ctx, &pb.SubmitRequest{Function: "f", TaskId: id}) }) // is cancelled
+		call := &pb.SubmitRequest{Function: "f", TaskId: id}
+		calls.Go(func() { _, _ = s.other().tasks.Submit(ctx, call) }) // is cancelled
 	}
 	s.awaitCounts(2, 1)
 
-	for path, note := range map[string]string{"": "OnlyCalls", "function?name=f": "OnlyCalls", "worker?id=w": "IsCall"} {
+	notes := map[string]string{"": "OnlyCalls", "function?name=f": "OnlyCalls", "worker?id=w": "IsCall"}
+	for path, note := range notes {
 		_, _, page := s.get(path)
 		shows(t, page, words[note].en)
 		for _, link := range linksOf(s.parse(page)) {

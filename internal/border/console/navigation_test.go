@@ -42,16 +42,20 @@ func TestNewTask_Offer_NeedsTheRightAndAFunctionThatTakesTasks(t *testing.T) {
 		storetest.Write(t, store, storetest.New(plain(function, task.Failed, "BUG", nil)))
 	}
 	s := open(t, store, map[string]string{
-		"watcher": "observe: true, payloads: true", "mailer": "observe: true, payloads: true, submit: [mail, '/http/*']",
+		"watcher": "observe: true, payloads: true",
+		"mailer":  "observe: true, payloads: true, submit: [mail, '/http/*']",
 	})
 	s.attachWorker("mail", "sum", "/http/shop")
-	pages := []string{"tasks", "tasks/mail", "tasks/sum", "function?name=mail", "function?name=sum", "function?name=/http/shop"}
+	pages := []string{
+		"tasks", "tasks/mail", "tasks/sum", "function?name=mail", "function?name=sum", "function?name=/http/shop",
+	}
+	isOffer := func(link string) bool { return strings.HasPrefix(link, "try") }
 	for principal, want := range map[string][]string{
 		"watcher": nil, "mailer": {"tasks", "tasks/mail", "function?name=mail"},
 	} {
 		s.post("signin", "token", s.tokens[principal])
 		offered := slices.DeleteFunc(slices.Clone(pages), func(path string) bool {
-			return !slices.ContainsFunc(s.pageLinks(path), func(link string) bool { return strings.HasPrefix(link, "try") })
+			return !slices.ContainsFunc(s.pageLinks(path), isOffer)
 		})
 		if !slices.Equal(offered, want) {
 			t.Errorf("%s is offered a new task at %q, want %q", principal, offered, want)

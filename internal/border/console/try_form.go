@@ -127,7 +127,7 @@ func (f *taskForm) options() (*pb.EnqueueTask, error) {
 	given := t.ProtoReflect()
 	for _, name := range ownFields {
 		if given.Has(given.Descriptor().Fields().ByName(name)) {
-			return nil, &fieldError{"options", fmt.Sprintf("%s has a field of its own in this form; give it there", name)}
+			return nil, &fieldError{"options", fmt.Sprintf("%s has a field of its own; give it there", name)}
 		}
 	}
 	return t, nil

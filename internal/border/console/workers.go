@@ -147,7 +147,10 @@ func (p *page) running(w *pb.Worker) (all []runningData) {
 		if r.ProgressPercent > 0 || r.ProgressMessage != "" {
 			progress = p.decimal(r.ProgressPercent) + " % " + short(r.ProgressMessage, 100)
 		}
-		all = append(all, runningData{r.TaskId, r.Function, p.span(r.RunningFor), progress, r.Cancelled, calls[r.TaskId]})
+		all = append(all, runningData{
+			ID: r.TaskId, Function: r.Function, For: p.span(r.RunningFor), Progress: progress,
+			Cancelled: r.Cancelled, IsCall: calls[r.TaskId],
+		})
 	}
 	return all
 }

@@ -105,7 +105,7 @@ func TestList_EachFilter_Selects(t *testing.T) {
 		{"id_prefix", "order", "x"}, {"enqueued_from", "2020-01-01T00:00:00+01:00", "2200-01-01"}, {"enqueued_before", "2200-01-01+00:00Z", "2020-01-01"},
 		{"metadata", "room=a=b", "room=c"}, {"waiting", "", "true"}, {"key", "", "k"}, {"error_type", "-", "KeyError"}, {"after", "", "x"},
 		{"manual", "", "true"}, {"parent", "", "x"}, {"parent_id", "", "x"}, {"no_parent", "true", "true&manual=true"},
-		{"changed_before", "2200-01-01T00:00:00+01:00", "2020-01-01"}, {"error_message", "one", "two"},
+		{"changed_before", "2200-01-01T00:00:00+01:00", "2020-01-01"}, {"error_message", "numbers", "NUMBERS"},
 	} {
 		tried = append(tried, c[0])
 		for i, value := range c[1:] {

@@ -118,7 +118,7 @@ func textOf(f *Field, value yamlfile.Node) (string, error) {
 		if strings.ContainsAny(pattern+text, "\r\n") {
 			return "", value.Errorf("has a line break in the entry %.64q", pattern)
 		}
-		lines = append(lines, pattern+"="+text)
+		lines = append(lines, patternLine(pattern, text))
 	}
 	return strings.Join(lines, "\n"), nil
 }

@@ -46,3 +46,11 @@ func TestPatterns_KeysWithSpacesOrQuotes_SurviveTheirText(t *testing.T) {
 		}
 	}
 }
+
+func TestParseFile_QuotedPatternWithASpace_KeepsIt(t *testing.T) {
+	all, err := ParseFile("f.yaml", []byte("functions:\n  f:\n    key-weight: {\"acme \": 2, beta : 3}\n"), false)
+	want := []task.KeyWeight{{Pattern: "acme ", Weight: 2}, {Pattern: "beta", Weight: 3}}
+	if got := all["f"].Weights; err != nil || !slices.Equal(got, want) {
+		t.Errorf("got %+v, %v", got, err)
+	}
+}

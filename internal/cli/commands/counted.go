@@ -9,10 +9,28 @@ import (
 	"reparto/internal/wire/failover"
 )
 
+// counted returns the filter without the tasks that have come to match it after --counted-at.
+func (f *filterFlags) counted(cancels bool) client.Filter {
+	to, at := f.filter(), time.Time(f.countedAt)
+	if at.IsZero() {
+		return to
+	}
+	bounds := []*time.Time{&to.Before}
+	if !cancels || to.State != "" || to.WorkerID != "" { // or a task that has started since still belongs to it
+		bounds = append(bounds, &to.ChangedBefore)
+	}
+	for _, bound := range bounds {
+		if bound.IsZero() || bound.After(at) {
+			*bound = at
+		}
+	}
+	return to
+}
+
 // timeOfCount returns the time at which a dry run begins, by the clock that the times of tasks come from. It returns
-// the zero time for a change, and for a filter that has its own.
-func (c *caller) timeOfCount(ctx context.Context, f client.Filter, o client.BulkOptions) (time.Time, error) {
-	if !o.DryRun || !f.ChangedBefore.IsZero() {
+// the zero time for a change, and for flags that have one.
+func (c *caller) timeOfCount(ctx context.Context, f *filterFlags, o client.BulkOptions) (time.Time, error) {
+	if !o.DryRun || !time.Time(f.countedAt).IsZero() {
 		return time.Time{}, nil
 	}
 	info, err := pb.NewAdminServiceClient(failover.New(c.conn)).GetServerInfo(ctx, &pb.GetServerInfoRequest{})
@@ -21,6 +39,6 @@ func (c *caller) timeOfCount(ctx context.Context, f client.Filter, o client.Bulk
 
 // noteCounted says how to change the tasks that a dry run has counted, and none that have come to match since.
 func (c *caller) noteCounted(at time.Time) {
-	c.notef("to change only these, repeat the command with --changed-before=%s in place of the dry run",
+	c.notef("to change only these, repeat the command with --counted-at=%s in place of the dry run",
 		at.UTC().Format(time.RFC3339Nano))
 }

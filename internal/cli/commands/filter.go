@@ -22,7 +22,7 @@ type filterFlags struct {
 	after, parent                                string
 	errorType, errorMessage                      string
 	newer, older                                 time.Duration
-	changedBefore                                timeFlag
+	changedBefore, countedAt                     timeFlag
 	waiting, noParent, manual                    bool
 	metadata                                     cli.Pairs
 }
@@ -51,8 +51,7 @@ func (f *filterFlags) addTo(cmd *cobra.Command, balancer *cli.Peer, states ...cl
 	s.StringVar(&f.prefix, "id-prefix", "", "only tasks whose id begins like this")
 	s.DurationVar(&f.newer, "newer-than", 0, "only tasks that were enqueued within this time")
 	s.DurationVar(&f.older, "older-than", 0, "only tasks that were enqueued before this time")
-	s.Var(&f.changedBefore, "changed-before", "only tasks that have been in their state since before this time; "+
-		"--newer-than and --older-than then count back from it")
+	s.Var(&f.changedBefore, "changed-before", "only tasks that have been in their state since before this time")
 	s.BoolVar(&f.waiting, "waiting", false, "only tasks that wait for other tasks or for an answer")
 	s.StringVar(&f.after, "after", "", "only the dependents of the task with this id")
 	s.StringVar(&f.parent, "parent", "", "only the children of the task with this id")
@@ -73,7 +72,7 @@ func (f *filterFlags) filter() client.Filter {
 		ParentID: f.parent, NoParent: f.noParent, Manual: f.manual, ChangedBefore: time.Time(f.changedBefore),
 		ErrorMessage: f.errorMessage,
 	}
-	now := cmp.Or(to.ChangedBefore, time.Now()) // so that a command selects what its dry run has counted
+	now := cmp.Or(time.Time(f.countedAt), time.Now())
 	if f.newer > 0 {
 		to.From = now.Add(-f.newer)
 	}
@@ -104,6 +103,9 @@ func (f *filterFlags) check(flags *pflag.FlagSet) error {
 
 // checkForChange refuses the values that filter would drop, such as that of a shell variable that is not set.
 func (f *filterFlags) checkForChange(flags *pflag.FlagSet) error {
+	if flags.Changed("counted-at") && time.Time(f.countedAt).IsZero() {
+		return cli.Usagef("--counted-at is empty: give the time that the dry run has printed, or remove it")
+	}
 	for _, name := range filterNames {
 		if !flags.Changed(name) {
 			continue
@@ -146,6 +148,9 @@ func withAll(cmd *cobra.Command, c *caller, done string, change func(*client.Cli
 	var o client.BulkOptions
 	all := cmd.Flags().Bool("all", false, "all tasks that match the flags below, in place of IDs")
 	cmd.Flags().BoolVar(&o.DryRun, "dry-run", false, "with --all: only count the tasks")
+	cmd.Flags().Var(&f.countedAt, "counted-at", "with --all: only the tasks that a dry run at this time has counted")
+	withoutVariables(cmd.Flags(), "counted-at")
+	cli.OneValue(cmd.Flags(), "counted-at")
 	f.addTo(cmd, &c.balancer, states...)
 	cli.NoVariable(cmd.Flags(), "all") // it would turn a command about one task into one about all
 	for _, name := range filterNames {
@@ -162,6 +167,8 @@ func withAll(cmd *cobra.Command, c *caller, done string, change func(*client.Cli
 		switch given := f.given(cmd.Flags()); {
 		case !*all && given != "":
 			return cli.Usagef("--%s needs --all", given)
+		case !*all && cmd.Flags().Changed("counted-at"):
+			return cli.Usagef("--counted-at needs --all")
 		case !*all && o.DryRun && dryRunNeedsAll:
 			return cli.Usagef("--dry-run needs --all")
 		case !*all:
@@ -189,8 +196,8 @@ func withAll(cmd *cobra.Command, c *caller, done string, change func(*client.Cli
 			cmd.PrintErrln("REPARTO_METADATA is for new tasks and selects none; --metadata does")
 		}
 		return c.with(cmd, func(ctx context.Context) error {
-			filter := f.filter()
-			counted, err := c.timeOfCount(ctx, filter, o)
+			filter := f.counted(cmd.Name() == "cancel")
+			counted, err := c.timeOfCount(ctx, &f, o)
 			if err != nil {
 				return err
 			}

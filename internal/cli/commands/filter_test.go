@@ -52,7 +52,7 @@ func TestRetryAll_ErrorMessage_SelectsTasksWhoseMessageContainsIt(t *testing.T) 
 }
 
 // countedHint matches the last line of a dry run that has found tasks.
-const countedHint = `to change only these, repeat the command with (--changed-before=\S+) in place of the dry run\n`
+const countedHint = `to change only these, repeat the command with (--counted-at=\S+) in place of the dry run\n`
 
 func TestDryRun_AdvisedFlag_LeavesTasksThatHaveComeToMatch(t *testing.T) {
 	b := startBalancer(t, nil)
@@ -70,10 +70,24 @@ func TestDryRun_AdvisedFlag_LeavesTasksThatHaveComeToMatch(t *testing.T) {
 	b.want(t, cli.OK, `ID [^\n]*\nlate [^\n]*\n`, "list")
 }
 
-func TestFilter_ChangedBefore_AgesCountBackFromIt(t *testing.T) {
+func TestFilter_CountedAt_AgesCountBackFromIt(t *testing.T) {
 	b := startBalancer(t, nil)
 	b.want(t, cli.OK, `.*`, "enqueue", "--id=a", "--delay=1h", "f", "1")
-	inADay := "--changed-before=" + time.Now().Add(24*time.Hour).Format(time.RFC3339)
+	inADay := "--counted-at=" + time.Now().Add(24*time.Hour).Format(time.RFC3339)
 	b.want(t, cli.OK, `0 tasks cancelled\n`, "cancel", "--all", "--newer-than=1h", inADay)
 	b.want(t, cli.OK, `1 task cancelled\n`, "cancel", "--all", "--older-than=1h", inADay)
+}
+
+func TestCancelAll_CountedAt_TakesCountedTasksInAnyStateAndNoNewOnes(t *testing.T) {
+	b := startBalancer(t, nil)
+	b.want(t, cli.OK, `.*`, "enqueue", "--id=counted", "--delay=1h", "f", "1")
+	at := "--counted-at=" + time.Now().Format(time.RFC3339Nano)
+	b.want(t, cli.OK, `.*`, "run-now", "counted")
+	b.want(t, cli.OK, `.*`, "enqueue", "--id=new", "f", "1")
+	b.want(t, cli.OK, `0 tasks cancelled\n`, "cancel", "--all", "--state=queued", at)
+	b.want(t, cli.Usage, `.*needs a filter.*`, "cancel", "--all", at)
+	b.want(t, cli.Usage, `.*--counted-at needs --all.*`, "cancel", "new", at)
+	b.want(t, cli.Usage, `.*counted-at.*`, "cancel", "--all", "--function=f", "--counted-at=")
+	b.want(t, cli.OK, `1 task cancelled\n`, "cancel", "--all", "--function=f", at)
+	b.want(t, cli.OK, `ID [^\n]*\nnew [^\n]*\n`, "list", "--state=queued")
 }

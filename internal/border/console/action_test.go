@@ -55,10 +55,10 @@ func TestTemplates_EveryFormThatChanges_CarriesWhatWasShown(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, found := range form.FindAllStringSubmatch(string(source), -1) {
-			if strings.Contains(found[0], "{{$.Shown ") {
+			if strings.Contains(found[0], "{{$.Shown ") && strings.Contains(found[0], `method="post" autocomplete="off"`) {
 				carrying++
 			} else if !slices.Contains([]string{"signin", "signout", "language"}, found[1]) {
-				t.Errorf("%s: the form for %s lacks $.Shown", file, found[1])
+				t.Errorf("%s: the form for %s lacks $.Shown, or lets browsers restore it", file, found[1])
 			}
 		}
 	}
@@ -135,6 +135,45 @@ func TestCancel_TaskHasSucceeded_SaysThatNothingWasDone(t *testing.T) {
 	shows(t, page, nothingDone, "!You have cancelled")
 }
 
+func TestCancel_TaskHasGotADependent_DoesNothing(t *testing.T) {
+	s := open(t, memory.New(), nil)
+	s.manual("a")
+	s.enqueue("", &pb.EnqueueTask{TaskId: "b", Function: "f", After: &pb.After{TaskIds: []string{"a"}}})
+	mine := s.form("tasks/a", "tasks/a/cancel")
+	s.enqueue("", &pb.EnqueueTask{TaskId: "c", Function: "f", After: &pb.After{TaskIds: []string{"b"}}})
+	_, _, page := mine.send()
+	shows(t, page, nothingDone, "Cancel 3 tasks")
+	s.wantStates("SCHEDULED", "a")
+	s.form("tasks/a", "tasks/a/cancel").send()
+	s.wantStates("CANCELLED", "a")
+}
+
+func TestSchedule_PutAgainUnchanged_ItsFormStillActs(t *testing.T) {
+	s := open(t, memory.New(), nil)
+	s.putSchedule("nightly")
+	mine := s.form("schedule?id=nightly", "schedule/trigger")
+	s.form("schedule?id=nightly", "schedule/trigger").send()
+	s.putSchedule("nightly")
+	_, _, page := mine.by("schedule/pause").send()
+	shows(t, page, "You have paused the schedule nightly.")
+}
+
+func TestSchedule_CallerMayReadNoTask_LinksNone(t *testing.T) {
+	s := open(t, memory.New(), map[string]string{"ops": "administer: true, submit: ['*']", "clock": "schedule: ['*']"})
+	conn := s.console.o.Connect(httptest.NewRequest(http.MethodGet, "/", nil), s.tokens["ops"])
+	nightly := &pb.Schedule{ScheduleId: "nightly", Cron: []string{"0 0 * * *"}, Task: &pb.EnqueueTask{Function: "f"}}
+	if _, err := pb.NewScheduleServiceClient(conn).PutSchedule(t.Context(), &pb.PutScheduleRequest{Schedule: nightly}); err != nil {
+		t.Fatal(err)
+	}
+	s.post("signin", "token", s.tokens["ops"])
+	s.post("schedule/trigger", "id", "nightly")
+	s.post("signin", "token", s.tokens["clock"])
+	_, _, page := s.get("schedule?id=nightly")
+	if shows(t, page, "nightly@"); strings.Contains(page, `href="/console/tasks`) {
+		t.Errorf("the page links tasks: %s", page)
+	}
+}
+
 func TestRunNow_WaitWasMoved_DoesNothing(t *testing.T) {
 	s := open(t, memory.New(), nil)
 	s.enqueue("", &pb.EnqueueTask{TaskId: "a", Function: "f", Delay: durationpb.New(time.Hour)})
@@ -184,7 +223,7 @@ func TestSelected_TasksHaveChanged_AreCountedWithTheirReasons(t *testing.T) {
 	s.wantStates("FAILED", "c")
 
 	_, _, page = s.form("tasks", "tasks/selected").send("do", "retry", "task", "a", "task", "b", "task", "c")
-	shows(t, page, "Tasks queued again: 1. Tasks that were refused: 2, such as a (")
+	shows(t, page, "Tasks queued again: 1. Tasks that were refused: 2, such as a (", "You have changed: c.")
 	s.wantStates("SUCCEEDED SUCCEEDED SCHEDULED", "a", "b", "c")
 
 	_, _, page = list.send("do", "retry")

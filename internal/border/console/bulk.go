@@ -199,7 +199,7 @@ func (a *action) counted(f *filter, do string) (*filter, error) {
 	if err != nil {
 		return nil, err
 	}
-	shown, isExact := a.shownCount()
+	shown, isExact := a.shownCount("shown")
 	if !isExact {
 		return pinned, nil
 	}
@@ -210,8 +210,9 @@ func (a *action) counted(f *filter, do string) (*filter, error) {
 	return pinned, err
 }
 
-func (rq request) shownCount() (n int64, isExact bool) {
-	n, err := strconv.ParseInt(rq.r.PostFormValue("shown"), 10, 64)
+// shownCount returns a number that a form carries. It has none if its page could not count to the end.
+func (rq request) shownCount(field string) (n int64, isExact bool) {
+	n, err := strconv.ParseInt(rq.r.PostFormValue(field), 10, 64)
 	return n, err == nil
 }
 
@@ -223,7 +224,7 @@ func (a *action) bulkNotice(do string, f *filter, n bulkCounts) notice {
 	}
 	done := notice{Text: fmt.Sprintf(a.T[noticeOf[do]], a.number(n.changed))}
 	done.Text += " " + strings.Join(conditions, ", ") + "."
-	shown, _ := a.shownCount()
+	shown, _ := a.shownCount("shown")
 	if missing := shown - n.changed - n.dependents - n.dependencies; missing > 0 {
 		done.Text += " " + fmt.Sprintf(a.T["HadChanged"], a.number(missing))
 		done.Warns = true

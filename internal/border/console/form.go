@@ -19,6 +19,9 @@ var carriedFields = []string{"ticket", "shown", "back"}
 
 // Shown returns the hidden fields of every form that changes something: the ticket of this page, the version of the
 // form's subject as the page shows it, and the address of the page. See Console.action.
+//
+// The form also needs autocomplete="off". After Back, a browser would otherwise restore old values by their places,
+// beside the new version.
 func (d *pageData) Shown(version string) template.HTML {
 	const fields = `<input type="hidden" name="ticket" value="%s"><input type="hidden" name="shown" value="%s">` +
 		`<input type="hidden" name="back" value="%s">`

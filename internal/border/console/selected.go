@@ -13,8 +13,9 @@ import (
 
 // selection counts what has become of the tasks whose boxes were checked.
 type selection struct {
-	changed, finished, outdated int64
-	refusals                    []refusal
+	changed            []string
+	finished, outdated int64
+	refusals           []refusal
 }
 
 // refusal counts the tasks that the balancer has refused for one reason, and has the message for the first.
@@ -35,7 +36,7 @@ func (s *selection) refuse(id string, err error) {
 }
 
 func (s *selection) notice(lc locale, do string) notice {
-	sentences := []string{fmt.Sprintf(lc.T[noticeOf[do]], lc.number(s.changed))}
+	sentences := []string{fmt.Sprintf(lc.T[noticeOf[do]], lc.number(int64(len(s.changed))))}
 	if s.finished > 0 {
 		sentences = append(sentences, fmt.Sprintf(lc.T["HadFinished"], lc.number(s.finished)))
 	}
@@ -45,7 +46,11 @@ func (s *selection) notice(lc locale, do string) notice {
 	for _, r := range s.refusals {
 		sentences = append(sentences, fmt.Sprintf(lc.T["WereRefused"], lc.number(r.tasks), r.id, r.message))
 	}
-	return notice{Text: strings.Join(sentences, " "), Warns: len(sentences) > 1}
+	n := notice{Text: strings.Join(sentences, " "), Warns: len(sentences) > 1}
+	if len(s.changed) > 0 { // last, since a long notice is cut
+		n.Text += " " + fmt.Sprintf(lc.T["ChangedTasks"], strings.Join(s.changed, ", "))
+	}
+	return n
 }
 
 // changeSelected cancels or retries the tasks whose boxes are checked, unless they have changed since their list was
@@ -87,7 +92,7 @@ func (a *action) changeListed(id, do string, s *selection) error {
 	case tooLate:
 		s.finished++
 	case err == nil:
-		s.changed++
+		s.changed = append(s.changed, id)
 	case errors.Is(err, errOutdated), status.Code(err) == codes.NotFound:
 		s.outdated++
 	case status.Code(err) == codes.FailedPrecondition:

@@ -120,11 +120,13 @@ func (a *action) aboutWorker() subject {
 	return s
 }
 
-// scheduleVersion includes the definition, since the version of a schedule that is deleted and put begins again.
+// scheduleVersion changes with what a schedule runs, and when. Schedule.version would also change with an application's
+// put at each start, and begins again for a schedule that is deleted and put.
 func scheduleVersion(s *pb.Schedule) string {
-	return digest(&pb.Schedule{
-		Version: s.GetVersion(), Task: s.GetTask(), Cron: s.GetCron(), Every: s.GetEvery(), TimeZone: s.GetTimeZone(),
-	})
+	defined := proto.CloneOf(s)
+	defined.Version, defined.NextTimes, defined.LastRuns, defined.OptionalRunsLeft = 0, nil, nil, nil
+	defined.WaitingRuns, defined.Failures, defined.Problem = 0, 0, ""
+	return digest(defined)
 }
 
 func (a *action) aboutSchedule() subject {

@@ -1,9 +1,11 @@
 package console
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -48,6 +50,9 @@ func (a *action) sendSignal() (outcome, error) {
 
 // changeTask retries or cancels a task.
 func (a *action) changeTask() (outcome, error) {
+	if err := a.checkDependents(); err != nil {
+		return outcome{}, err
+	}
 	do := a.r.PathValue("do")
 	if err := a.changeOne(a.subject.name, do); err != nil {
 		return outcome{}, err
@@ -56,6 +61,26 @@ func (a *action) changeTask() (outcome, error) {
 		return a.done("TaskRetried"), nil
 	}
 	return a.done("TaskCancelled"), nil
+}
+
+// checkDependents returns errOutdated if the task has more dependents than its page showed, since they are cancelled
+// and retried with it. It reads no more than a small run.
+func (a *action) checkDependents() error {
+	shown, isCounted := a.shownCount("dependents")
+	if !isCounted {
+		return nil
+	}
+	t, err := a.api.basicTask(a.subject.name)
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(a.r.Context(), runTime)
+	defer cancel()
+	run, err := runs.Read(ctx, a.api.tasks, t, runs.Options{MaxTasks: smallRunTasks, Now: time.Now()})
+	if err == nil && int64(run.Dependents()) > shown {
+		return errOutdated
+	}
+	return err
 }
 
 func (a *action) changeOne(id, do string) error {

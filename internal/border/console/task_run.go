@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strconv"
 	"time"
 
 	pb "reparto/gen/reparto/v1"
@@ -34,6 +35,8 @@ type runData struct {
 	Whole                     string // the path of the page that reads for longer; empty if this is that one
 	// Retry and Cancel are the labels of these buttons.
 	Retry, Cancel string
+	// Dependents is their number, which these buttons carry; empty if some may be missing.
+	Dependents string
 	// Ancestor is the task to retry instead of this one, or nil.
 	Ancestor *runs.Node
 	// Again is nil unless a retry of the task has to do with steps.
@@ -124,6 +127,8 @@ func (p *page) summary(run *runs.Run, period runs.Period) *runData {
 	d := &runData{Retry: p.T["Retry"], Cancel: p.T["Cancel"], Ancestor: run.EndedAncestor(), open: run.Open()}
 	if run.Incomplete {
 		d.Incomplete = p.T["RunIncomplete"]
+	} else if run.Unsearched == 0 {
+		d.Dependents = strconv.Itoa(run.Dependents())
 	}
 	if len(run.Nodes) == 1 {
 		return d

@@ -60,6 +60,7 @@ var formWords = map[string]text{
 	},
 
 	"NoTaskSelected": {"Nothing was done. Select at least one task.", "No se ha hecho nada. Elige al menos una tarea."},
+	"ChangedTasks":   {"You have changed: %s.", "Has cambiado: %s."},
 	"HadFinished":    {"Tasks that had already finished: %s.", "Tareas que ya habían terminado: %s."},
 	"HadChanged": {
 		"Tasks that had changed since your page was shown, and were left alone: %s.",

@@ -289,3 +289,35 @@ func TestFunction_OpenPages_FollowAPauseAndKeepTheirNotice(t *testing.T) {
 		t.Error("the notice appears again")
 	}
 }
+
+func TestForms_BackButton_RestoresNoOldInput(t *testing.T) {
+	b := startBalancer(t, "")
+	w := openBrowser(t, b)
+	goBack := func(text string) {
+		must(w, chromedp.Evaluate[chromedp.Void](`history.back(); undefined`))
+		b.eventually("the page before is back", func() bool {
+			loaded, _ := chromedp.Run(w.ctx, chromedp.Evaluate[bool](`!document.getElementById("notice")`)) // fails meanwhile
+			return loaded
+		})
+		w.wants(text)
+	}
+	b.client("enqueue", "--id", "x", "x", "a", "b", "c")
+	w.open("tasks?state=QUEUED&function=x")
+	must(w, chromedp.Click(chromedp.CSS(`[name=task][value="x-3"]`)))
+	w.press("Cancel selected")
+	w.wants("You have changed: x-3.")
+	goBack("x-2")
+	if n := must(w, chromedp.Evaluate[int](`document.querySelectorAll("[name=task]:checked").length`)); n > 0 {
+		t.Errorf("%d other tasks are selected", n)
+	}
+
+	w.open("limits?name=sum")
+	must(w, chromedp.SendKeys(chromedp.CSS("#max-running"), "7"))
+	w.press("Set limits")
+	w.wants("You have set the limits")
+	b.client("functions", "limits", "sum", "--max-running", "2")
+	goBack("Limits and keys")
+	if got := must(w, chromedp.Evaluate[string](`document.getElementById("max-running").value`)); got != "2" {
+		t.Errorf("the form shows %q", got)
+	}
+}

@@ -19,6 +19,13 @@ func (r *Run) WouldCancel() (tasks int, exact bool) {
 	}))
 }
 
+// Dependents returns how many tasks depend on the focus or on its descendants, directly or through others. It leaves
+// out children, which their parents add while they run.
+func (r *Run) Dependents() int {
+	all := reach(r.Nodes[:1], func(n *Node) []*Node { return slices.Concat(n.Children, n.Dependents) })
+	return len(where(all, func(n *Node) bool { return n.Parent == nil && n != r.Nodes[0] }))
+}
+
 // WouldRetry returns how many tasks RetryTask of the focus queues again. It includes the dependents
 // if one of the focus is cancelled. Call Outline first, which reads the steps that decide about children.
 func (r *Run) WouldRetry() (tasks int, exact bool) {

@@ -20,6 +20,7 @@ import pytest
 
 from reparto import Client, Worker, testing
 from reparto._proto.status_pb2 import ErrorInfo, Status
+from reparto._transport import aio
 
 SDK = Path(__file__).resolve().parent.parent
 PATIENCE = 60
@@ -60,6 +61,19 @@ def time_limit():
     signal.alarm(3 * PATIENCE)
     yield
     signal.alarm(0)
+
+
+@pytest.fixture(autouse=True)
+def first_loop(monkeypatch):
+    """Let each test's event loop read streams with grpc.aio, as the first of a program does."""
+    monkeypatch.setattr(aio, "_owner", None)
+
+
+@pytest.fixture(params=["aio", "threads"])
+def either_reader(request, monkeypatch):
+    """Run a test twice, once for each way in which an asyncio client reads streams."""
+    if request.param == "threads":
+        monkeypatch.setattr(aio, "claim", lambda: False)
 
 
 @pytest.fixture

@@ -2,7 +2,7 @@
 
 import asyncio
 import threading
-from collections.abc import Iterator
+from collections.abc import AsyncIterator, Iterator
 from typing import Any
 
 import pytest
@@ -27,6 +27,10 @@ class Endless:
             self.read += 1
             yield bytes(1024)
 
+    async def __aiter__(self) -> AsyncIterator[bytes]:
+        for frame in self:
+            yield frame
+
     def cancel(self) -> None:
         self._is_cancelled = True
 
@@ -41,8 +45,8 @@ def count_calls(client: SyncClient, monkeypatch: pytest.MonkeyPatch) -> list[obj
 
 async def test_a_thread_reads_ahead_up_to_its_limit_and_ends_there() -> None:
     call = Endless()
-    reader = frames._Reader(call, Mailbox(asyncio.get_running_loop()))
-    thread = threading.Thread(target=reader.run, daemon=True)
+    reader = frames._ThreadReader(call, Mailbox(asyncio.get_running_loop()))
+    thread = threading.Thread(target=reader._run, daemon=True)
     thread.start()
     await until(lambda: reader._size >= 16 << 10)
     assert len(reader.take()) == 16
@@ -52,6 +56,19 @@ async def test_a_thread_reads_ahead_up_to_its_limit_and_ends_there() -> None:
     assert call.read == 32
 
 
+async def test_a_task_reads_ahead_up_to_its_limit_and_ends_there() -> None:
+    call = Endless()
+    reader = frames._TaskReader(call)
+    reader.start()
+    await reader.wait(PATIENCE)
+    assert len(reader.take()) == 16
+    await reader.wait(PATIENCE)
+    reader.close()
+    await until(lambda: len(asyncio.all_tasks()) == 1)
+    assert call.read == 32
+
+
+@pytest.mark.usefixtures("either_reader")
 async def test_frames_before_an_error_arrive_first(fake: Any) -> None:
     def call(request: bytes, context: Any) -> Iterator[pb.StreamCallResponse]:
         for number in range(300):

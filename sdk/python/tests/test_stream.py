@@ -18,6 +18,8 @@ from reparto import Client, Context, NoVerdict, Retry, SyncClient, TaskFailed, W
 from reparto._client import stream_calls
 from reparto.v1 import task_pb2 as pb
 
+pytestmark = pytest.mark.usefixtures("either_reader")
+
 
 @dataclass
 class Scene:

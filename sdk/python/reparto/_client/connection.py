@@ -14,10 +14,12 @@ from .._errors import NoVerdict
 from .._switches import is_on
 from .._threads import post
 from .._time import ConnectTimeout, backoff, milliseconds
+from .._transport import aio as _aio
 from .._transport import following as _following
 from .._transport import status as _status
 from .._transport import store_refusals as _store_refusals
 from .._transport.blobs import IN_MEMORY, RENEWALS, Blobs
+from .._transport.channels import AioChannels
 from .._transport.endpoint import Endpoint
 from .._transport.store_errors import is_expired
 from .._transport.unary import Unary, is_temporary
@@ -54,12 +56,16 @@ class Connection:
         self._waits = Waits(self.unary)
         self.enqueuer = Enqueuer(self.unary)
         self._storing = Storing()
-        self._stream_calls = StreamCalls(self.unary)
+        # A stream's checks of health and release must use the connection that the stream will use.
+        self._aio_unary = Unary(endpoint, connect_timeout, channels=AioChannels)
+        self._aio_streams = StreamCalls(self._aio_unary)
+        self._threaded_streams = StreamCalls(self.unary)
         self._blobs = Blobs(self.unary)
         self._pid = os.getpid()
 
     async def close(self) -> None:
         self.unary.close()
+        self._aio_unary.close()
         self._blobs.close()
         await asyncio.gather(self.submitter.close(), self.enqueuer.close(), self._waits.close())
 
@@ -70,6 +76,7 @@ class Connection:
         self._blobs.close()
         if self.loop.is_closed():
             self.unary.close()
+            self._aio_unary.close()
             self.submitter.abandon()
         else:
             post(self.loop, self.submitter.abandon)
@@ -101,7 +108,8 @@ class Connection:
         request = _options.submit_request(_options.stream_task(function, options))
         request.payload, request.task_id, request.download_result = payload, "", False
         idempotent = is_on("idempotent", options.get("idempotent"))
-        return await self._stream_calls.call(request, idempotent, deliver)
+        calls = self._aio_streams if _aio.claim() else self._threaded_streams
+        return await calls.call(request, idempotent, deliver)
 
     async def enqueue(
         self, task: pb.EnqueueTask, payload: _codecs.Content, has_options: bool

@@ -13,6 +13,7 @@ import grpc
 
 from .._errors import Code, NoVerdict
 from .._threads import Mailbox, post, resolve
+from . import aio as _aio
 from . import lookup as _lookup
 from . import status as _status
 from . import store_refusals as _store_refusals
@@ -80,7 +81,7 @@ class Channels:
         if not self._current:
             self._opened_at = time.monotonic()
             self._settings = self.endpoint.settings()
-            self._current = self.endpoint.open(self._addresses)
+            self._current = self._open()
         self.notice_reconnect()
         channel = self._current
         self._calls[channel] += 1
@@ -100,21 +101,14 @@ class Channels:
 
     async def call(self, path: str, request: bytes, timeout: float | None) -> bytes:
         """Make one unary call, or raise NoVerdict."""
-        loop = asyncio.get_running_loop()
-        done: asyncio.Future[None] = loop.create_future()
         with self.use() as channel:
-            call = channel.unary_unary(path).future(request, timeout, self.endpoint.headers())
-            call.add_done_callback(lambda _: post(loop, resolve, done, None))
             try:
-                await done
-                answer: bytes = call.result()
-                self._connected |= channel is self._current
-                self.worked.add(path)
-                return answer
+                answer = await self._send(channel, path, request, timeout)
             except grpc.RpcError as rpc:
                 raise self.error_of(rpc, path) from None
-            finally:
-                call.cancel()
+            self._connected |= channel is self._current
+            self.worked.add(path)
+            return answer
 
     def error_of(self, rpc: Any, path: str) -> NoVerdict:
         """Convert the error of a call, and draw the conclusions for the channel."""
@@ -172,6 +166,23 @@ class Channels:
         for channel in self._calls:
             channel.close()
 
+    def _open(self) -> grpc.Channel:
+        return self.endpoint.open(self._addresses)
+
+    async def _send(
+        self, channel: grpc.Channel, path: str, request: bytes, timeout: float | None
+    ) -> bytes:
+        loop = asyncio.get_running_loop()
+        done: asyncio.Future[None] = loop.create_future()
+        call = channel.unary_unary(path).future(request, timeout, self.endpoint.headers())
+        call.add_done_callback(lambda _: post(loop, resolve, done, None))
+        try:
+            await done
+            answer: bytes = call.result()
+            return answer
+        finally:
+            call.cancel()
+
     async def _ask_health(self) -> bool:
         began, silent = time.monotonic(), False
         try:
@@ -211,3 +222,15 @@ class Channels:
         if channel is not self._current and not self._calls[channel]:
             del self._calls[channel]
             channel.close()
+
+
+class AioChannels(Channels):
+    """Opens channels of grpc.aio. Use it only on a loop that `aio.claim` has accepted."""
+
+    def _open(self) -> _aio.Channel:
+        return _aio.Channel(self.endpoint.open(self._addresses, grpc.aio))
+
+    async def _send(
+        self, channel: _aio.Channel, path: str, request: bytes, timeout: float | None
+    ) -> bytes:
+        return await channel.call(path, request, timeout, self.endpoint.headers())

@@ -8,6 +8,7 @@ import os
 import time
 from collections.abc import Sequence
 from dataclasses import dataclass
+from types import ModuleType
 from typing import Callable, NamedTuple
 
 import grpc
@@ -15,6 +16,7 @@ import grpc
 from .. import _keywords
 from .._text import shorten
 from . import address as _address
+from . import aio as _aio
 from . import forks as _forks
 from . import green as _green
 from . import lookup as _lookup
@@ -108,10 +110,11 @@ class Endpoint:
         one.address = address
         return one
 
-    def open(self, addresses: Sequence[str] = ()) -> grpc.Channel:
+    def open(self, addresses: Sequence[str] = (), library: ModuleType = grpc) -> grpc.Channel:
         """Return a new channel, which the caller must close.
 
         It tries `addresses` in their order, if there are any, instead of looking up the name.
+        `library` is `grpc` or `grpc.aio`.
         """
         _green.prepare()
         _forks.note_connection()
@@ -132,9 +135,9 @@ class Endpoint:
             if self.tls:
                 options.append(("grpc.ssl_target_name_override", _lookup.split(self._name)[0]))
         if not self.tls:
-            return grpc.insecure_channel(target, options)
+            return library.insecure_channel(target, options)
         credentials = grpc.ssl_channel_credentials(*certificates)
-        return grpc.secure_channel(target, credentials, options)
+        return library.secure_channel(target, credentials, options)
 
     def settings(self) -> ChannelSettings:
         hurried = time.monotonic() < self._suspect_until
@@ -166,6 +169,8 @@ def failed_to_connect(channel: grpc.Channel) -> bool:
 
 
 def _state_of(channel: grpc.Channel) -> int | None:
+    if isinstance(channel, _aio.Channel):
+        return channel.state()
     # The public Channel.subscribe polls in a thread, which crashes if the channel closes.
     try:
         state: int = channel._channel.check_connectivity_state(False)

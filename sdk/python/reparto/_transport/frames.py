@@ -1,12 +1,13 @@
 """Reads the frames of one call that streams, for an event loop.
 
-grpcio's public API can only block until a frame has come, so each call has a thread. grpc.aio would
-need none. But it hangs under gevent, and in grpcio 1.51 it logs errors if a process has two loops.
-The channel option SingleThreadedUnaryStream would halve the cost, but leaks 20 kB for each call
-that is cancelled.
+On a channel of grpc.aio, an asyncio task reads them. On any other, each call has a thread, since
+grpcio's public API can only block until a frame has come. The channel option
+SingleThreadedUnaryStream would halve that cost, but leaks 20 kB for each call that is cancelled.
 """
 
+import abc
 import asyncio
+import contextlib
 import threading
 from collections.abc import AsyncGenerator, Iterator
 from typing import Any
@@ -14,11 +15,12 @@ from typing import Any
 import grpc
 
 from .._threads import Mailbox, resolve
+from . import aio as _aio
 from . import status as _status
 from .channels import Channels
 
 SILENCE = 45.0  # the balancer sends something every 15 s
-# The bytes that a thread reads before its consumer has asked for them. More would hide a slow
+# The bytes that are read before the consumer has asked for them. More would hide a slow
 # consumer's progress from the balancer, which ends a stream that makes none.
 _READ_AHEAD = 16 << 10
 
@@ -31,10 +33,15 @@ async def frames(
     `silences` has how long to wait each time.
     """
     with channels.use() as channel:
-        call = channel.unary_stream(path)(request, metadata=channels.endpoint.headers())
-        reader = _Reader(call, channels.mailbox)
+        headers = channels.endpoint.headers()
+        reader: _Reader
+        if isinstance(channel, _aio.Channel):
+            reader = _TaskReader(channel.stream(path, request, headers))
+        else:
+            call = channel.unary_stream(path)(request, metadata=headers)
+            reader = _ThreadReader(call, channels.mailbox)
         try:
-            threading.Thread(None, reader.run, "reparto-stream", daemon=True).start()
+            reader.start()
             while True:
                 await reader.wait(next(silences))
                 if not reader.has_news():
@@ -45,40 +52,41 @@ async def frames(
                     break
                 channels.worked.add(path)
                 yield arrived
-            if reader.error:
+            if isinstance(reader.error, grpc.RpcError):
                 raise channels.error_of(reader.error, path)
+            if reader.error:
+                raise reader.error
         finally:
             reader.close()
 
 
-class _Reader:
-    """Only the call's thread calls `run`, and only the loop calls the other methods."""
+class _Reader(abc.ABC):
+    """Reads a call's frames ahead of their consumer, up to `_READ_AHEAD`."""
 
-    def __init__(self, call: Any, mailbox: Mailbox) -> None:
-        #: Why the call has failed. It is set before the thread reports the end.
-        self.error: grpc.RpcError | None = None
-        self._call, self._mailbox = call, mailbox
-        self._lock = threading.Lock()  # guards the next three
+    def __init__(self, call: Any) -> None:
+        #: Why the call has failed. It is set before the end is reported.
+        self.error: Exception | None = None
+        self._call = call
         self._frames: list[bytes] = []
         self._size = 0  # of `_frames`
         self._has_ended = False
-        self._has_room = threading.Condition(self._lock)
         self._arrival: asyncio.Future[None] | None = None  # what `wait` waits for
 
-    def run(self) -> None:
-        try:
-            for frame in self._call:
-                self._add(frame)
-        except grpc.RpcError as error:
-            self.error = error
-        with self._lock:
-            self._has_ended = True
-        self._mailbox.post(self._wake)
+    @abc.abstractmethod
+    def start(self) -> None:
+        """Begin to read."""
+
+    @abc.abstractmethod
+    def take(self) -> list[bytes]:
+        """Return the frames that have come, which makes room for more."""
+
+    @abc.abstractmethod
+    def close(self) -> None:
+        """Cancel the call, and stop reading."""
 
     def has_news(self) -> bool:
         """Report whether frames have come, or the call has ended."""
-        with self._lock:
-            return bool(self._frames) or self._has_ended
+        return bool(self._frames) or self._has_ended
 
     async def wait(self, seconds: float) -> None:
         """Return when there is news, or the time is over."""
@@ -93,6 +101,70 @@ class _Reader:
         finally:
             timer.cancel()
 
+    def _wake(self) -> None:
+        if self._arrival and self.has_news():  # the loop may have taken the frames already
+            resolve(self._arrival, None)
+
+
+class _TaskReader(_Reader):
+    """Reads a call of grpc.aio in an asyncio task. `aio.Channel` says why it drops the call."""
+
+    def __init__(self, call: Any) -> None:
+        super().__init__(call)
+        self._has_room = asyncio.Event()
+        self._task: asyncio.Task[None] | None = None
+
+    def start(self) -> None:
+        self._task = asyncio.create_task(self._run())
+        self._task.add_done_callback(self._end)
+
+    def take(self) -> list[bytes]:
+        taken, self._frames, self._size = self._frames, [], 0
+        self._has_room.set()
+        return taken
+
+    def close(self) -> None:
+        self._call.cancel()
+        if self._task:
+            self._task.cancel()
+        self._call = self._task = None
+
+    async def _run(self) -> None:
+        try:
+            # Unlike the iterator, `read` drops the frames that are left when the status has come.
+            async with contextlib.aclosing(aiter(self._call)) as arriving:
+                async for frame in arriving:
+                    self._frames.append(frame)
+                    self._size += len(frame)
+                    self._wake()
+                    if self._size >= _READ_AHEAD:
+                        self._has_room.clear()
+                        await self._has_room.wait()
+        except Exception as error:
+            # If the task is cancelled after the status OK, grpcio 1.51 raises UnboundLocalError.
+            self.error = error.with_traceback(None)
+
+    def _end(self, task: asyncio.Task[None]) -> None:
+        self._has_ended = True
+        self._wake()
+
+
+class _ThreadReader(_Reader):
+    """Only the call's thread calls `_run` and `_add`, and only the loop calls the other methods."""
+
+    def __init__(self, call: Any, mailbox: Mailbox) -> None:
+        super().__init__(call)
+        self._mailbox = mailbox
+        self._lock = threading.Lock()  # guards `_frames`, `_size` and `_has_ended`
+        self._has_room = threading.Condition(self._lock)
+
+    def start(self) -> None:
+        threading.Thread(None, self._run, "reparto-stream", daemon=True).start()
+
+    def has_news(self) -> bool:
+        with self._lock:
+            return super().has_news()
+
     def take(self) -> list[bytes]:
         with self._lock:
             if self._size >= _READ_AHEAD:
@@ -101,11 +173,20 @@ class _Reader:
         return taken
 
     def close(self) -> None:
-        """Cancel the call, which ends the thread."""
         self._call.cancel()
         with self._lock:
             self._has_ended = True
             self._has_room.notify()
+
+    def _run(self) -> None:
+        try:
+            for frame in self._call:
+                self._add(frame)
+        except grpc.RpcError as error:
+            self.error = error
+        with self._lock:
+            self._has_ended = True
+        self._mailbox.post(self._wake)
 
     def _add(self, frame: bytes) -> None:
         with self._lock:
@@ -118,7 +199,3 @@ class _Reader:
         if is_full:
             with self._has_room:
                 self._has_room.wait_for(lambda: self._size < _READ_AHEAD or self._has_ended)
-
-    def _wake(self) -> None:
-        if self._arrival and self.has_news():  # the loop may have taken the frames already
-            resolve(self._arrival, None)

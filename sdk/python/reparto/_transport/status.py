@@ -28,7 +28,8 @@ class Unsent(NoVerdict):
 def from_rpc(rpc: grpc.RpcError, address: str, path: str) -> NoVerdict:
     """Convert the error of a call. `path` is like "/reparto.v1.TaskService/GetTask"."""
     info, retry = ErrorInfo(), RetryInfo()
-    encoded = dict(rpc.trailing_metadata() or ()).get("grpc-status-details-bin", b"")
+    trailers = dict(iter(rpc.trailing_metadata() or ()))  # grpc.aio's only look like a mapping
+    encoded = trailers.get("grpc-status-details-bin", b"")
     with contextlib.suppress(DecodeError):  # code and message are still of use
         for detail in Status.FromString(encoded).details:
             if detail.type_url.endswith("/google.rpc.ErrorInfo"):

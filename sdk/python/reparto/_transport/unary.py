@@ -40,11 +40,16 @@ class Unary:
     """
 
     def __init__(
-        self, endpoint: Endpoint, connect_timeout: ConnectTimeout, *, checks_release: bool = True
+        self,
+        endpoint: Endpoint,
+        connect_timeout: ConnectTimeout,
+        *,
+        checks_release: bool = True,
+        channels: type[Channels] = Channels,
     ) -> None:
         self.endpoint = endpoint
         self.connect_timeout = connect_timeout
-        self.channels = Channels(endpoint)
+        self.channels = channels(endpoint)
         self._warn_at = 0.0
         self._checks_release = checks_release
         self._checked_epoch = -1  # the last epoch of `channels` whose balancer has passed the check

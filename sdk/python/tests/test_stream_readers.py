@@ -266,27 +266,49 @@ async def test_program_streams_and_exits_without_a_complaint(
 
 
 FORK = """
-os.environ["GRPC_ENABLE_FORK_SUPPORT"] = "0"  # as the manual advises for grpcio 1.51
 loop, client = asyncio.new_event_loop(), connect()
-pieces = aiter(client.stream("talk"))
-first = loop.run_until_complete(anext(pieces))
+
+async def read(pieces, count):
+    return len([await anext(pieces) for _ in range(count)])
+
+flooded = aiter(client.stream("flood"))
+loop.run_until_complete(read(flooded, 1))
+loop.run_until_complete(talk(client))  # meanwhile the flood's reader reaches its limit
 if not os.fork():
     try:
         asyncio.run(talk(client))
     except RuntimeError as error:
         print(error)
-    os._exit(0)
+    sys.exit()  # unlike os._exit, it deletes the parent's calls
 os.wait()
-print(first.text + loop.run_until_complete(anext(pieces)).text)
-print(loop.run_until_complete(talk(client)))
+print(loop.run_until_complete(read(flooded, 1000)), loop.run_until_complete(talk(client)))
 loop.run_until_complete(client.close())
 """
 
 
-async def test_child_of_a_fork_is_refused_and_the_parent_continues(
+async def test_child_of_a_fork_is_refused_and_leaves_the_parents_streams_alone(
+    talker: None, balancer: Any, python: Any, monkeypatch: Any
+) -> None:
+    monkeypatch.setenv("GRPC_ENABLE_FORK_SUPPORT", "0")  # or grpcio 1.51 may hang inside fork
+    process = python("-c", PRELUDE + FORK, balancer.address)
+    child, parent = (await asyncio.to_thread(output, process)).splitlines()
+    assert "was forked" in child
+    assert parent == "1000 ab"
+
+
+CLOSED_LOOP = """
+sys.unraisablehook = lambda unraisable: print(repr(unraisable.exc_value))
+loop, client = asyncio.new_event_loop(), connect()
+loops = loop.run_until_complete(begin(client, 1))
+loop.close()
+print(asyncio.run(talk(client)))
+del loops
+gc.collect()
+"""
+
+
+async def test_next_loop_gets_a_client_whose_loop_was_closed_during_a_stream(
     talker: None, balancer: Any, python: Any
 ) -> None:
-    process = python("-c", PRELUDE + FORK, balancer.address)
-    child, *parent = (await asyncio.to_thread(output, process)).splitlines()
-    assert "was forked" in child
-    assert parent == ["ab", "ab"]
+    process = python("-c", PRELUDE + CLOSED_LOOP, balancer.address)
+    assert await asyncio.to_thread(output, process) == "ab\n"

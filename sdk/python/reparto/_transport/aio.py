@@ -3,18 +3,23 @@
 docs/internals/decisions/0085-python-streams-on-the-main-loop.md has the reasons for the rule.
 """
 
+from __future__ import annotations
+
 import asyncio
 import contextlib
+import os
 import threading
 import weakref
 from typing import Any
 
 import grpc
 
+from . import forks as _forks
 from . import green as _green
 from . import status as _status
 
 _owner: asyncio.AbstractEventLoop | None = None  # only the main thread uses it
+_channels: weakref.WeakSet[Channel] = weakref.WeakSet()
 
 
 def claim() -> bool:
@@ -37,6 +42,13 @@ def claim() -> bool:
     return _owner is loop
 
 
+def cancel(call: Any) -> None:
+    """Cancel a call or its reading task, unless this is the child of a fork: it is the parent's."""
+    if not _forks.reported:
+        with contextlib.suppress(RuntimeError):  # the loop is closed
+            call.cancel()
+
+
 class Channel:
     """Wraps a channel of grpc.aio, so that it can be closed without a running loop.
 
@@ -47,6 +59,7 @@ class Channel:
     def __init__(self, channel: grpc.aio.Channel) -> None:
         self._channel: Any = channel  # the only reference to it; None after `close`
         self._calls: weakref.WeakSet[Any] = weakref.WeakSet()
+        _channels.add(self)
 
     def state(self) -> int | None:
         """Return the number of a `grpc.ChannelConnectivity`; None after `close`."""
@@ -68,7 +81,7 @@ class Channel:
         except grpc.RpcError as error:
             raise error.with_traceback(None) from None
         finally:
-            call.cancel()
+            cancel(call)
             del call
 
     def stream(self, path: str, request: bytes, headers: list[tuple[str, str]]) -> Any:
@@ -80,6 +93,20 @@ class Channel:
     def close(self) -> None:
         """Cancel the calls, and disconnect."""
         for call in list(self._calls):
-            with contextlib.suppress(RuntimeError):  # the loop is closed
-                call.cancel()
+            cancel(call)
         self._channel = None  # grpc.aio closes a channel that is deleted
+
+
+def _keep_parents_calls() -> None:
+    """Keep the child of a fork from deleting the calls and channels, even when it exits.
+
+    grpc.aio cancels a call that is deleted, on the socket that the child shares with its parent.
+    """
+    if inherited := [(each._channel, list(each._calls)) for each in _channels if each._channel]:
+        import ctypes
+
+        ctypes.pythonapi.Py_IncRef(ctypes.py_object(inherited))
+
+
+if hasattr(os, "register_at_fork"):  # not on Windows
+    os.register_at_fork(after_in_child=_keep_parents_calls)

@@ -124,9 +124,9 @@ class _TaskReader(_Reader):
         return taken
 
     def close(self) -> None:
-        self._call.cancel()
+        _aio.cancel(self._call)
         if self._task:
-            self._task.cancel()
+            _aio.cancel(self._task)
         self._call = self._task = None
 
     async def _run(self) -> None:

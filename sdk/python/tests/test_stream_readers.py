@@ -166,7 +166,7 @@ async def test_close_ends_a_stream_that_waits_for_a_health_check(fake: Any) -> N
 
 
 PRELUDE = """
-import asyncio, gc, os, sys, reparto
+import asyncio, gc, os, sys, threading, reparto
 
 def connect():
     return reparto.Client(sys.argv[1], connect_timeout=60)
@@ -192,9 +192,11 @@ client, kept = connect(), []
 
 async def main():
     kept.append(await begin(client, 5))
-    return await talk(client)
+    has_threads = any(thread.name == "reparto-stream" for thread in threading.enumerate())
+    print(await talk(client), has_threads)
 
-print(*[asyncio.run(main()) for _ in range(3)])
+for _ in range(3):
+    asyncio.run(main())
 """
 
 LOOPS_IN_THREADS = """
@@ -248,7 +250,7 @@ asyncio.run(main())
 """
 
 PROGRAMS = {
-    "loops in turn": (PRELUDE + LOOPS_IN_TURN, "ab ab ab\n"),
+    "loops in turn": (PRELUDE + LOOPS_IN_TURN, "ab False\nab True\nab True\n"),
     "loops in threads": (PRELUDE + LOOPS_IN_THREADS, "ab\n"),
     "own grpc.aio": (PRELUDE + OWN_AIO_BESIDE_A_BLOCKING_CLIENT, "ab\n"),
     "exit with open streams": (PRELUDE + EXIT_WITH_OPEN_STREAMS, "400\n"),

@@ -162,6 +162,22 @@ func TestStreamCall_NoPieceForLong_SendsSignsOfLife(t *testing.T) {
 	})
 }
 
+func TestStreamCall_PiecesKeepComing_SendsNoSignOfLife(t *testing.T) {
+	simulate(t, func(t *testing.T, at *site) {
+		b := at.balancer("a", Options{})
+		answer := b.streamCall(t, &pb.SubmitRequest{Function: "f", Timeout: durationpb.New(100 * time.Second)})
+		w := testkit.NewEmitter(t, b.conn, "w")
+		for i := range uint64(4) {
+			w.Send(i+1, "x")
+			time.Sleep(5 * time.Second)
+		}
+		w.Finish(4, nil)
+		if answer.want("x", "x", "x", "x", "= done"); answer.signs > 0 {
+			t.Errorf("%d signs of life came between the pieces", answer.signs)
+		}
+	})
+}
+
 func TestStreamCall_InputIsText_PiecesAreTextIfTheyCan(t *testing.T) {
 	simulate(t, func(t *testing.T, at *site) {
 		b := at.balancer("a", Options{})

@@ -21,6 +21,7 @@ import (
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/api/limitform"
 	"reparto/internal/core/task"
+	"reparto/internal/engine/dispatch"
 	"reparto/internal/store/memory"
 	"reparto/internal/store/storetest"
 	"reparto/internal/test/testkit"
@@ -258,6 +259,23 @@ func TestBulkCancel_TaskChangesItsStateAfterTheCount_IsCancelledUnlessTheStateSe
 			t.Errorf("the page %s has lost the key", at)
 		}
 	}
+}
+
+func TestBulkCancel_ByWorker_LeavesATaskThatHasStartedThereSince(t *testing.T) {
+	s := open(t, memory.New(), nil)
+	w, err := s.backend.Attach(dispatch.Registration{WorkerID: "w", Slots: 2, Functions: []string{"f"}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer w.Detach(dispatch.ErrBroken)
+	s.enqueue("", &pb.EnqueueTask{TaskId: "first", Function: "f"},
+		&pb.EnqueueTask{TaskId: "next", Function: "f", Delay: durationpb.New(time.Hour)})
+	s.awaitCounts(0, 1)
+	confirm := s.form("bulk?do=cancel&worker=w", "bulk")
+	s.post("tasks/next/run-now")
+	testkit.Eventually(t, "the next task runs", func() bool { return s.states("next") == "RUNNING" })
+	confirm.send()
+	s.wantStates("CANCELLED RUNNING", "first", "next")
 }
 
 func TestBulkRetry_WouldTakeANewDependent_AsksAgain(t *testing.T) {

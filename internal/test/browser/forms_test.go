@@ -321,3 +321,16 @@ func TestForms_BackButton_RestoresNoOldInput(t *testing.T) {
 		t.Errorf("the form shows %q", got)
 	}
 }
+
+func TestForm_PageIsUpdated_KeepsItsTicket(t *testing.T) {
+	b := startBalancer(t, "")
+	w := openBrowser(t, b)
+	w.open("function?name=sum")
+	ticket := chromedp.Evaluate[string](`document.querySelector("[name=ticket]").value`)
+	before := must(w, ticket)
+	b.client("functions", "limits", "sum", "--max-running", "2")
+	w.wants("max-running")
+	if after := must(w, ticket); after != before {
+		t.Errorf("the second click of a double click would send %s after %s", after, before)
+	}
+}

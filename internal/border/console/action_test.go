@@ -454,11 +454,13 @@ func TestTrigger_AnotherScheduleHasTheID_DoesNothing(t *testing.T) {
 	if _, err := theirs.DeleteSchedule(t.Context(), &pb.DeleteScheduleRequest{ScheduleId: "nightly"}); err != nil {
 		t.Fatal(err)
 	}
+	_, _, page := form.send()
+	shows(t, page, nothingDone+" The schedule nightly was already gone.")
 	another := &pb.Schedule{ScheduleId: "nightly", Cron: []string{"0 0 * * *"}, Task: &pb.EnqueueTask{Function: "purge"}}
 	if _, err := theirs.PutSchedule(t.Context(), &pb.PutScheduleRequest{Schedule: another}); err != nil {
 		t.Fatal(err)
 	}
-	_, _, page := form.send()
+	_, _, page = form.send()
 	shows(t, page, nothingDone, "purge", "!nightly@")
 }
 

@@ -134,7 +134,10 @@ func (a *action) aboutSchedule() subject {
 	s := subject{word: "TheSchedule", name: id, page: "/console/schedule?id=" + url.QueryEscape(id), list: "/console/schedules"}
 	s.version = func() (string, error) {
 		resp, err := a.api.schedules.GetSchedule(a.r.Context(), &pb.GetScheduleRequest{ScheduleId: id})
-		return scheduleVersion(resp.GetSchedule()), err
+		if err != nil {
+			return "", err
+		}
+		return scheduleVersion(resp.GetSchedule()), nil
 	}
 	return s
 }

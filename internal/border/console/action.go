@@ -136,10 +136,12 @@ func (c *Console) answerForm(w http.ResponseWriter, p *page, s subject, result o
 }
 
 // signInAgain answers a form whose session has ended. After the sign-in, the user is back at the page of the form.
+// Anybody may send such a form, so it is not read.
 func signInAgain(w http.ResponseWriter, p *page) {
-	p.r.Body = http.MaxBytesReader(w, p.r.Body, maxForm) // anybody may send this form
-	next := "/console/signin?back=" + url.QueryEscape(back(p.r, "/console/"))
-	redirectWith(w, p.r, next, notice{Text: p.T["SessionEnded"], Warns: true})
+	from := inConsole(mountOf(p.r).pathOf(p.r.Referer()), root)
+	p.Path, p.Title, p.Data = "/console/signin?back="+url.QueryEscape(from), p.T["SignIn"], signInData{Back: from}
+	p.Notice = notice{Text: p.T["SessionEnded"], Warns: true}
+	p.write(w, http.StatusUnauthorized, "signin")
 }
 
 func (c *Console) logForm(p *page, err error) {
@@ -165,8 +167,10 @@ func logged(form url.Values) string {
 }
 
 // back returns the page of the Console that a form names, or another one.
-func back(r *http.Request, other string) string {
-	to := r.FormValue("back")
+func back(r *http.Request, other string) string { return inConsole(r.FormValue("back"), other) }
+
+// inConsole returns to if that is a page of the Console, and else other.
+func inConsole(to, other string) string {
 	u, err := url.Parse(to)
 	if err != nil || !strings.HasPrefix(to, "/console/") {
 		return other

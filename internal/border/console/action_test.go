@@ -514,12 +514,21 @@ func TestForm_SessionHasEnded_LeadsToTheSignInAndBack(t *testing.T) {
 	storetest.Write(t, store, storetest.New(full("a", task.Failed)))
 	s := open(t, store, map[string]string{"ops": "administer: true"})
 	s.post("signin", "token", s.tokens["ops"])
-	retry := s.form("tasks/a", "tasks/a/retry")
 	s.post("signout")
-	_, at, page := retry.send()
-	shows(t, page, "Nothing was done, because your session had ended.", "Paste the token")
-	if at != "signin?back=%2Fconsole%2Ftasks%2Fa" {
-		t.Errorf("the page is %s", at)
+	for referer, want := range map[string]string{
+		s.url + "tasks?key=a%20b": "/console/tasks?key=a%20b", "https://example.com/other": root, s.url + "../x": root, "": root,
+	} {
+		req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, s.url+"tasks/a/retry", nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		req.Header.Set("Referer", referer)
+		resp, err := s.browser.Do(req)
+		code, _, page := s.read(resp, err)
+		shows(t, page, "Nothing was done, because your session had ended.", "Paste the token")
+		if code != http.StatusUnauthorized || !strings.Contains(page, `name="back" value="`+want+`"`) {
+			t.Errorf("from %q: status %d: %s", referer, code, page)
+		}
 	}
 }
 

@@ -229,6 +229,9 @@ func (b *model) checkTotals(s *State) {
 	}
 	infos := s.Functions(b.now, "", 1000)
 	for _, f := range infos {
+		if got, want := s.functions[f.Name].ring.Limit(), b.limit[f.Name]; got != want {
+			b.fail("the tasks of %s are big above %d bytes, want %d", f.Name, got, want)
+		}
 		if !b.inUse(f.Name) {
 			b.fail("function %s still exists, without sessions and tasks", f.Name)
 		}

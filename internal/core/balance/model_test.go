@@ -313,7 +313,8 @@ func (b *model) end(j *job, o task.Outcome, reason string) {
 	} else {
 		b.totalsOf(j.t.Function).CountCall(measure.CallFailed, o.State) // see withoutKindsOfFailure
 	}
-	if !b.inUse(j.t.Function) { // dropped, even if a session offers it again in the same fact
+	// The successor of a session may offer the function again in the same fact. After other facts, checkTotals drops it.
+	if b.wantReplaced != nil && !b.inUse(j.t.Function) {
 		b.dropFunction(j.t.Function)
 	}
 	b.wantOutcomes[j.ref] = o

@@ -21,6 +21,9 @@ func (p *Pauses) Set(now time.Time, ses *Session, paused bool) {
 	for i := range ses.offers {
 		o := &ses.offers[i]
 		o.fn.ring.Rejoin(o.pos)
+		if o.fn.ring.Active() == 1 {
+			p.core.setBigTimers(o.fn)
+		}
 		p.core.Pools.joined(o.fn)
 		p.core.Failing.setMark(ses, o, o.mark)
 	}

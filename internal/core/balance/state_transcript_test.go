@@ -30,6 +30,7 @@ var rewrite = flag.Bool("rewrite", false, "write what happens into testdata/*.tx
 //	offers · pause a · resume a
 //	slots w1 3 · return t1 … from=w1 · lost t1 from=w1 worker=NAME [counted]   of another balancer
 //	leave w1 · drain w1 · cancel t1 · stop t1 · tick 5s · expect-workers 5s · shutdown
+//	pause-worker w1 · resume-worker w1
 func TestTranscripts_Replayed_MatchFiles(t *testing.T) {
 	matchTranscripts(t, "testdata/*.txt", func(t *testing.T) player {
 		return &transcript{
@@ -184,6 +185,8 @@ func (p *transcript) fact(line []string) {
 	case "lost":
 		_, counted := set["counted"]
 		p.s.Handovers.Lose(p.now, p.sessions[set["from"]], Loss{p.tokens[fmt.Sprintf("%s/%d", names[0], p.last[names[0]])], set["worker"], counted})
+	case "pause-worker", "resume-worker":
+		p.s.Pauses.Set(p.now, p.sessions[names[0]], line[0] == "pause-worker")
 	case "drain":
 		p.s.Drain(p.sessions[names[0]])
 	case "cancel":

@@ -29,7 +29,7 @@ func AddLogFlags(flags *pflag.FlagSet, level slog.Level) *Log {
 		levelName: Choice{strings.ToLower(level.String()), []string{"debug", "info", "warn", "error"}},
 	}
 	flags.Var(&l.form, "log", "format of the log: text or json on standard error, or classic: the lines of the old programs on standard output")
-	flags.Var(&l.levelName, "log-level", "lowest level to log: debug (each task), info, warn or error; ignored with --log classic")
+	flags.Var(&l.levelName, "log-level", "lowest `LEVEL` to log: debug (each task), info, warn or error; ignored with --log classic")
 	return l
 }
 

@@ -62,10 +62,15 @@ func offerKey(functions, repeatable, exclusive []string, c ring.Capacity, forwar
 	return key
 }
 
+// sortedCopy allocates at most once, whereas slices.Sorted also does so for no names.
+func sortedCopy(names []string) []string {
+	names = slices.Clone(names)
+	slices.Sort(names)
+	return names
+}
+
 func (o *offers) join(ses *Session) {
-	functions := slices.Sorted(slices.Values(ses.Functions))
-	repeatable := slices.Sorted(slices.Values(ses.Repeatable))
-	exclusive := slices.Sorted(slices.Values(ses.Exclusive))
+	functions, repeatable, exclusive := sortedCopy(ses.Functions), sortedCopy(ses.Repeatable), sortedCopy(ses.Exclusive)
 	key := offerKey(functions, repeatable, exclusive, ses.capacity(), ses.Forwards)
 	g := o.groups[key]
 	if g == nil {

@@ -39,6 +39,16 @@ func benchmarkRun(b *testing.B, inFlight int, quick bool) {
 		pile[i].Payload = []byte("1,2,3,4,5")
 	}
 	give, answered := 0, 0
+	k.withholdsAcks.Store(true) // they travel with the next tasks, so that the fake adds no message
+	var acks []uint64
+	receive := func() int {
+		results := (<-k.in).GetTaskResults()
+		for _, r := range results {
+			acks = append(acks, r.GetToken())
+		}
+		give -= len(results)
+		return len(results)
+	}
 	b.ReportAllocs()
 	for token := uint64(0); b.Loop(); {
 		for give < inFlight { // replace the answered tasks
@@ -47,17 +57,21 @@ func benchmarkRun(b *testing.B, inFlight int, quick bool) {
 				token++
 				a.Token = token
 			}
-			k.send(&pb.WorkResponse{AssignTasks: pile[:n]})
+			k.send(&pb.WorkResponse{AssignTasks: pile[:n], AckedTokens: acks})
+			acks = acks[:0]
 			give += n
 		}
 		if answered == 0 {
-			answered = len((<-k.in).GetTaskResults())
-			give -= answered
+			answered = receive()
 		}
 		answered--
 	}
 	b.ReportMetric(float64(b.N)/b.Elapsed().Seconds(), "tasks/s")
 	b.StopTimer()
+	for give > 0 {
+		receive()
+	}
+	k.send(&pb.WorkResponse{AckedTokens: acks})
 	w.stop()
 	k.closeNormally()
 	w.wantNil()

@@ -116,15 +116,19 @@ func TestLocal_Principal_HasItsLimitsAndRights(t *testing.T) {
 		if got := h.ask(&pb.StreamTask{Function: "other"}).GetError().GetReason(); got != "MAY_NOT_SUBMIT" {
 			t.Errorf("another function: %s", got)
 		}
+		callers, leave := context.WithCancel(ctx)
+		told := make(chan *pb.StreamOutcome, 2)
 		for range 2 {
-			h.local(ctx).Submit(&pb.StreamTask{Function: "sum"}, func(o *pb.StreamOutcome) {
-				if o != nil {
-					t.Errorf("told %v", o)
-				}
-			})
+			h.local(callers).Submit(&pb.StreamTask{Function: "sum"}, func(o *pb.StreamOutcome) { told <- o })
 		}
 		if got := h.ask(&pb.StreamTask{Function: "sum"}).GetError().GetReason(); got != "RATE_LIMIT" {
 			t.Errorf("a third task: %s", got)
+		}
+		leave() // before the server stops, which would end these tasks too
+		for range 2 {
+			if o := <-told; o != nil {
+				t.Errorf("told %v", o)
+			}
 		}
 		return done
 	})

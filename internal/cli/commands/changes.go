@@ -39,6 +39,9 @@ func newWatch() *cobra.Command {
 		if err != nil {
 			return err
 		}
+		if len(args) > 0 && len(ids) == 0 {
+			return nil // standard input names no task, and Watch would take that for all tasks
+		}
 		failed := false
 		err = c.with(cmd, func(ctx context.Context) error {
 			failed, err = c.watchTasks(ctx, client.Watched{IDs: ids, After: after})

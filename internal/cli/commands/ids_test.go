@@ -77,5 +77,15 @@ func TestJSON_HiddenCharacters_AreEscaped(t *testing.T) {
 func TestTaskCommands_DashBesideIDs_IsWrongUsage(t *testing.T) {
 	b := startBalancer(t, nil)
 	b.want(t, cli.Usage, `client get: - for standard input must be the only ID; there are 2 .*\n`, "get", "a", "-")
-	b.want(t, cli.OK, ``, "wait", "-")
+}
+
+func TestTaskCommands_NoIDsOnStdin_SelectNoTask(t *testing.T) {
+	b := startBalancer(t, nil)
+	b.want(t, cli.OK, `3\n`, "run", "sum", "1,2")
+	b.want(t, cli.OK, `later\n`, "enqueue", "--id", "later", "--delay", "1h", "sum", "1")
+	for _, command := range []string{"cancel", "delete", "explain", "get", "retry", "wait", "watch"} {
+		b.want(t, cli.OK, ``, command, "-")
+	}
+	b.want(t, cli.OK, ``, "wait", "--unordered", "-")
+	b.want(t, cli.OK, ``, "watch", "--after", "1", "-")
 }

@@ -15,6 +15,9 @@ import (
 // maxWait is longer than any wait in these tests.
 const maxWait = time.Minute
 
+// prefix begins each line of the output that is not empty.
+const prefix = "[LOAD BALANCER] "
+
 // T has the methods of *testing.T that this package uses.
 type T interface {
 	Helper()
@@ -42,7 +45,9 @@ func LoadBalancer(t T, output func() string, stop func()) {
 	c := p.dial(clients)
 	p.wants("Cliente conectado desde %s", c)
 	c.send("TASK|task_xyz789|1,2\n")
-	p.wants("Tarea recibida: task_xyz789 de %s\nTarea task_xyz789 asignada a worker worker_abc123", c)
+	p.wants("Tarea recibida: task_xyz789 de %s", c)
+	p.allows("No hay workers disponibles para tarea task_xyz789") // a worker gets its ACK before it can get a task
+	p.wants("Tarea task_xyz789 asignada a worker worker_abc123")
 	w.receives("ASSIGN_TASK|task_xyz789|1,2\n")
 	w.send("TASK_RESULT|task_xyz789|3\n")
 	p.wants("Resultado recibido para tarea task_xyz789\nResultado enviado al cliente para tarea task_xyz789")
@@ -92,16 +97,29 @@ func (p *play) wants(format string, args ...any) {
 	p.t.Helper()
 	for line := range strings.SplitSeq(fmt.Sprintf(format, args...), "\n") {
 		if line != "" {
-			line = "[LOAD BALANCER] " + line
+			line = prefix + line
 		}
 		p.expected += line + "\n"
 	}
-	for deadline := time.Now().Add(maxWait); len(p.output()) < len(p.expected) && time.Now().Before(deadline); {
-		time.Sleep(time.Millisecond)
-	}
-	if got := p.output(); !strings.HasPrefix(got, p.expected) {
+	if got := p.outputOf(len(p.expected)); !strings.HasPrefix(got, p.expected) {
 		p.t.Fatalf("it shows\n%s\nand not\n%s", got, p.expected)
 	}
+}
+
+// allows waits for the next line, and appends it to the expected output if it is the given one.
+func (p *play) allows(line string) {
+	with := p.expected + prefix + line + "\n"
+	if strings.HasPrefix(p.outputOf(len(p.expected)+1), with) { // each line is written at once
+		p.expected = with
+	}
+}
+
+// outputOf returns the output once it has at least so many bytes, or after maxWait.
+func (p *play) outputOf(size int) string {
+	for deadline := time.Now().Add(maxWait); len(p.output()) < size && time.Now().Before(deadline); {
+		time.Sleep(time.Millisecond)
+	}
+	return p.output()
 }
 
 // port waits for the line that names a port, and returns the port.

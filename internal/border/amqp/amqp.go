@@ -106,10 +106,3 @@ func newPauses() *backoff.ExponentialBackOff {
 	b.InitialInterval, b.MaxInterval = shortestPause, 5*time.Second
 	return b
 }
-
-// outlast returns a context that ends with the given delay after ctx.
-func outlast(ctx context.Context, by time.Duration) (context.Context, context.CancelFunc) {
-	late, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	stop := context.AfterFunc(ctx, func() { time.AfterFunc(by, cancel) })
-	return late, func() { stop(); cancel() }
-}

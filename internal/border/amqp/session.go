@@ -36,7 +36,7 @@ var errClosed = errors.New("the connection to RabbitMQ was closed")
 func (q *queue) consume(parent context.Context) (err error) {
 	ctx, end := context.WithCancelCause(parent)
 	defer end(nil)
-	work, cut := outlast(parent, shutdownGrace)
+	work, cut := loop.Outlast(parent, shutdownGrace)
 	defer cut()
 	s := &session{
 		queue: q, ctx: ctx, work: work, settled: make(chan []settlement, 16),

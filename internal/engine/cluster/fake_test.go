@@ -31,6 +31,7 @@ type sharedStore struct {
 	unsure     atomic.Bool  // only Write fails, after it has taken effect
 	unsureMove atomic.Bool  // the same for MoveHomes
 	slowDone   atomic.Bool  // Done takes a second
+	doneReply  atomic.Int64 // the time.Duration that Done takes to return, after it has taken effect
 	unloadable atomic.Bool  // only Load fails
 	queries    atomic.Int64 // calls of GetMany
 	others     atomic.Int64 // calls of Write and Get
@@ -117,7 +118,11 @@ func (s *sharedStore) Done(ctx context.Context, ids []uint64) error {
 	if s.slowDone.Load() {
 		time.Sleep(time.Second)
 	}
-	return s.Store.Done(ctx, ids)
+	err := s.Store.Done(ctx, ids)
+	if delay := time.Duration(s.doneReply.Load()); delay > 0 && !loop.Sleep(ctx, delay) {
+		return ctx.Err()
+	}
+	return err
 }
 
 func (s *sharedStore) Beat(ctx context.Context) ([]task.JournalInfo, error) {

@@ -275,6 +275,41 @@ func TestHome_Drains_StoresTasksUntilItHandsOver(t *testing.T) {
 	})
 }
 
+// A home deletes a request before it refuses it, so no later holder can answer in its place.
+func TestHome_StopsWhileItRefusesATask_StillAnswers(t *testing.T) {
+	homed(t, oneAtATime, func(t *testing.T, home, other *balancer, _ *worker) {
+		synctest.Wait()
+		home.Close()
+		home.store.doneReply.Store(int64(100 * time.Millisecond))
+		time.AfterFunc(50*time.Millisecond, func() {
+			home.end()
+			if err := home.c.Release(t.Context()); err != nil {
+				t.Error(err)
+			}
+		})
+		if b := other.try(t, durable("t")); b.Err != nil || !other.Holds("t") {
+			t.Errorf("the next home must store the task: %v", b.Err)
+		}
+	})
+}
+
+func TestHome_StopsWhileTheStoreHangs_DoesNotWaitToAnswer(t *testing.T) {
+	homed(t, oneAtATime, func(t *testing.T, home, other *balancer, _ *worker) {
+		synctest.Wait()
+		home.Close()
+		home.store.doneReply.Store(int64(time.Hour))
+		var asking sync.WaitGroup
+		defer asking.Wait()
+		asking.Go(func() { other.try(t, durable("t")) })
+		synctest.Wait()
+		began := time.Now()
+		home.end()
+		if took := time.Since(began); took > 2*time.Second {
+			t.Errorf("the stop took %v", took)
+		}
+	})
+}
+
 func TestHome_RetryAtAnotherBalancer_QueuesItThere(t *testing.T) {
 	homed(t, oneAtATime, func(t *testing.T, home, other *balancer, _ *worker) {
 		home.enqueue(t, "running", "t")

@@ -1,5 +1,5 @@
-// Package loop has the two steps that the goroutines of balancers and SDKs share: a pause that a
-// context ends, and a wake-up that never blocks.
+// Package loop has the steps that the goroutines of balancers and SDKs share: a pause that a
+// context ends, a wake-up that never blocks, and a grace period for work under way.
 package loop
 
 import (
@@ -26,4 +26,11 @@ func Wake(ready chan<- struct{}) {
 	case ready <- struct{}{}:
 	default:
 	}
+}
+
+// Outlast returns a context that ends with the given delay after ctx.
+func Outlast(ctx context.Context, by time.Duration) (context.Context, context.CancelFunc) {
+	late, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	stop := context.AfterFunc(ctx, func() { time.AfterFunc(by, cancel) })
+	return late, func() { stop(); cancel() }
 }

@@ -39,6 +39,24 @@ func TestAsk_OneBalancer_ReturnsItsAnswerOrWhyThereIsNone(t *testing.T) {
 	})
 }
 
+func TestAsk_StopInterruptsTheHandler_TheNextHolderAnswers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := memory.New()
+		a := startBalancer(t, s, Options{}, serveHalve)
+		b := startBalancer(t, s.Share(), Options{}, func(c *Cluster) {
+			halve.Serve(c.mail, func(ctx context.Context, _ int) (int, error) {
+				<-ctx.Done()
+				return 0, ctx.Err()
+			})
+		})
+		time.Sleep(3 * time.Second)
+		b.leaveAfter(t, 50*time.Millisecond)
+		if n, err := halve.Ask(t.Context(), a.c.mail, b.c.ownJournal(), 8); n != 4 || err != nil {
+			t.Errorf("%d, %v", n, err)
+		}
+	})
+}
+
 func TestAskOthers_OneHangs_HasAReplyForEach(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := memory.New()

@@ -31,6 +31,7 @@ type sharedStore struct {
 	unsure     atomic.Bool  // only Write fails, after it has taken effect
 	unsureMove atomic.Bool  // the same for MoveHomes
 	slowDone   atomic.Bool  // Done takes a second
+	noDone     atomic.Bool  // only Done fails
 	doneReply  atomic.Int64 // the time.Duration that Done takes to return, after it has taken effect
 	unloadable atomic.Bool  // only Load fails
 	queries    atomic.Int64 // calls of GetMany
@@ -115,6 +116,9 @@ func (s *sharedStore) Adopt(ctx context.Context, seen task.JournalInfo) (bool, e
 }
 
 func (s *sharedStore) Done(ctx context.Context, ids []uint64) error {
+	if s.noDone.Load() {
+		return errCut
+	}
 	if s.slowDone.Load() {
 		time.Sleep(time.Second)
 	}
@@ -206,6 +210,20 @@ func (b *balancer) end() {
 	b.stop()
 	b.ended.Wait()
 	b.Close()
+}
+
+// leaveAfter stops the balancer after a delay, and releases its journals. The test's end waits for that.
+func (b *balancer) leaveAfter(t *testing.T, delay time.Duration) {
+	t.Helper()
+	var leaving sync.WaitGroup
+	t.Cleanup(leaving.Wait)
+	leaving.Go(func() {
+		time.Sleep(delay)
+		b.end()
+		if err := b.c.Release(context.WithoutCancel(t.Context())); err != nil {
+			t.Error(err)
+		}
+	})
 }
 
 // kill ends the balancer without a trace in the store.

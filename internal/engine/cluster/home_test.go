@@ -281,12 +281,7 @@ func TestHome_StopsWhileItRefusesATask_StillAnswers(t *testing.T) {
 		synctest.Wait()
 		home.Close()
 		home.store.doneReply.Store(int64(100 * time.Millisecond))
-		time.AfterFunc(50*time.Millisecond, func() {
-			home.end()
-			if err := home.c.Release(t.Context()); err != nil {
-				t.Error(err)
-			}
-		})
+		home.leaveAfter(t, 50*time.Millisecond)
 		if b := other.try(t, durable("t")); b.Err != nil || !other.Holds("t") {
 			t.Errorf("the next home must store the task: %v", b.Err)
 		}

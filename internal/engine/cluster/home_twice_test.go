@@ -79,3 +79,40 @@ func TestHome_DiesAfterARetry_TheAdopterDoesNotRetryAgain(t *testing.T) {
 		}
 	})
 }
+
+func TestHome_CannotDeleteARequestToRetry_RetriesOnce(t *testing.T) {
+	homed(t, oneAtATime, func(t *testing.T, home, other *balancer, _ *worker) {
+		home.enqueue(t, "running", "first")
+		home.cancelFirst(t)
+		synctest.Wait()
+		home.store.noDone.Store(true)
+		if _, err := other.RetryTask(t.Context(), "first", dispatch.RetryOptions{}); err == nil {
+			t.Error("the retry is confirmed, although it may be handled again")
+		}
+		retries := 0
+		for second := range 6 {
+			home.store.noDone.Store(second < 3)
+			time.Sleep(time.Second)
+			if home.record(t, "first").State == task.Queued {
+				retries++
+				home.cancelFirst(t)
+			}
+		}
+		if retries != 1 {
+			t.Errorf("one request has caused %d retries", retries)
+		}
+	})
+}
+
+func TestHome_StopsWhileItDeletesARequestToRetry_TheNextHomeRetries(t *testing.T) {
+	homed(t, oneAtATime, func(t *testing.T, home, other *balancer, _ *worker) {
+		home.enqueue(t, "running", "first")
+		home.cancelFirst(t)
+		synctest.Wait()
+		home.store.doneReply.Store(int64(100 * time.Millisecond))
+		home.leaveAfter(t, 50*time.Millisecond)
+		if r, err := other.RetryTask(t.Context(), "first", dispatch.RetryOptions{}); err != nil || r.State != task.Queued {
+			t.Errorf("%+v, %v, want it queued", r, err)
+		}
+	})
+}

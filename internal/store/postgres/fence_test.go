@@ -167,7 +167,7 @@ func TestStore_PrimaryIsSilent_AllConnectionsFollowTheFirst(t *testing.T) {
 	storetest.Want(t, s, "after", storetest.Full("after", task.Queued))
 }
 
-func TestDone_ServerHasChangedSinceReceive_DeletesNothing(t *testing.T) {
+func TestDone_ServerHasChangedSinceReceive_FailsAndDeletesNothing(t *testing.T) {
 	t.Parallel()
 	s := open(t, database(t), "a")
 	if err := s.Send(t.Context(), []task.Message{{Journal: s.own, Kind: 1}}); err != nil {
@@ -184,7 +184,7 @@ func TestDone_ServerHasChangedSinceReceive_DeletesNothing(t *testing.T) {
 		if step.changes {
 			s.mailServer.Store(new("the old primary"))
 		}
-		if err := s.Done(t.Context(), []uint64{in.Messages[0].ID}); err != nil || count(t, s, "mail") != step.left {
+		if err := s.Done(t.Context(), []uint64{in.Messages[0].ID}); (err != nil) != step.changes || count(t, s, "mail") != step.left {
 			t.Fatalf("%+v: %d messages are left, %v", step, count(t, s, "mail"), err)
 		}
 	}

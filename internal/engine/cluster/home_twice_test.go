@@ -81,25 +81,53 @@ func TestHome_DiesAfterARetry_TheAdopterDoesNotRetryAgain(t *testing.T) {
 }
 
 func TestHome_CannotDeleteARequestToRetry_RetriesOnce(t *testing.T) {
+	for _, from := range []string{"", task.FromEnd} {
+		homed(t, oneAtATime, func(t *testing.T, home, other *balancer, _ *worker) {
+			home.enqueue(t, "running", "first")
+			home.cancelFirst(t)
+			synctest.Wait()
+			home.store.noDone.Store(true)
+			if _, err := other.RetryTask(t.Context(), "first", dispatch.RetryOptions{Retry: task.Retry{From: from}}); err == nil {
+				t.Errorf("from %q: the retry is confirmed, although it may be handled again", from)
+			}
+			retries := 0
+			for second := range 6 {
+				home.store.noDone.Store(second < 3)
+				time.Sleep(time.Second)
+				if home.record(t, "first").State == task.Queued {
+					retries++
+					home.cancelFirst(t)
+				}
+			}
+			if retries != 1 {
+				t.Errorf("from %q: one request has caused %d retries", from, retries)
+			}
+		})
+	}
+}
+
+func TestHome_CannotDeleteARequestThatItRefuses_DoesNotReportTheRefusal(t *testing.T) {
+	homed(t, task.FunctionLimits{OnLimit: task.KeepFirst}, func(t *testing.T, home, other *balancer, _ *worker) {
+		if b := other.try(t, ofOneKey("first")); b.Err != nil {
+			t.Fatal(b.Err)
+		}
+		synctest.Wait()
+		home.store.noDone.Store(true)
+		err := other.try(t, ofOneKey("second")).Err
+		if _, dropped := errors.AsType[*dispatch.KeyInUseError](err); dropped || err == nil {
+			t.Errorf("got %v, although a second handling decides what becomes of the task", err)
+		}
+	})
+}
+
+func TestHome_DeletesARequestToRetrySlowly_Retries(t *testing.T) {
 	homed(t, oneAtATime, func(t *testing.T, home, other *balancer, _ *worker) {
 		home.enqueue(t, "running", "first")
 		home.cancelFirst(t)
 		synctest.Wait()
-		home.store.noDone.Store(true)
-		if _, err := other.RetryTask(t.Context(), "first", dispatch.RetryOptions{}); err == nil {
-			t.Error("the retry is confirmed, although it may be handled again")
-		}
-		retries := 0
-		for second := range 6 {
-			home.store.noDone.Store(second < 3)
-			time.Sleep(time.Second)
-			if home.record(t, "first").State == task.Queued {
-				retries++
-				home.cancelFirst(t)
-			}
-		}
-		if retries != 1 {
-			t.Errorf("one request has caused %d retries", retries)
+		home.store.doneReply.Store(int64(3 * time.Second)) // longer than a stop would wait
+		if r, err := other.RetryTask(t.Context(), "first", dispatch.RetryOptions{}); err != nil || r.State != task.Queued {
+			t.Errorf("%+v, %v, want it queued", r, err)
 		}
 	})
 }

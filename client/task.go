@@ -3,10 +3,10 @@ package client
 import (
 	"time"
 	"unicode/utf8"
+	"uuid"
 
 	"reparto/gen/reason"
 
-	"github.com/google/uuid"
 	"google.golang.org/grpc/codes"
 )
 
@@ -102,4 +102,4 @@ type Outcome struct {
 }
 
 // newID makes a UUIDv7.
-func newID() string { return uuid.Must(uuid.NewV7()).String() }
+func newID() string { return uuid.NewV7().String() }

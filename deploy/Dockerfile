@@ -6,7 +6,7 @@
 #   docker run --stop-timeout 45 reparto worker --balancer balancer:9090 …
 #
 # The programs let running tasks finish for 30 s; Docker's default would kill them after 10 s.
-FROM golang:1.26 AS build
+FROM golang:1.27 AS build
 WORKDIR /src
 COPY go.mod go.sum ./
 RUN go mod download

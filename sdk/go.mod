@@ -2,4 +2,4 @@
 // for other languages out of the Go module's archive.
 module reparto/sdk
 
-go 1.26
+go 1.27

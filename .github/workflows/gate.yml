@@ -47,8 +47,8 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 90
     container:
-      # The stages install Debian 12's packages as root. This image also has Node 20, git, make and gcc.
-      image: node:20-bookworm
+      # The stages install Debian 12's packages as root. This image also has Node 26, git, make and gcc.
+      image: node:26-bookworm
       # Without --init, nothing reaps the orphans of the programs that tests kill, so they seem to be alive.
       # Chromium and PostgreSQL need more shared memory than Docker's 64 MB.
       options: --init --shm-size=2g

@@ -8,14 +8,15 @@ import (
 	"strings"
 	"testing"
 	"time"
+	"uuid"
 
-	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5/pgconn"
 	"google.golang.org/protobuf/encoding/protojson"
 
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/cli"
 	"reparto/internal/test/testkit/servers"
+	"reparto/internal/wire/taskid"
 )
 
 func TestEnqueue_InvalidInput_FailsTheStatement(t *testing.T) {
@@ -76,8 +77,8 @@ func TestEnqueue_NoID_ReturnsAUUIDv7OfNow(t *testing.T) {
 	s := newShop(t)
 	before := time.Now().Truncate(time.Second)
 	id := must(uuid.Parse(s.text(`SELECT reparto_outbox.enqueue('f', '', '{"task_id":null}')`)))(t)
-	if made := time.Unix(id.Time().UnixTime()); id.Version() != 7 || id.Variant() != uuid.RFC4122 || made.Before(before) || made.After(time.Now().Add(time.Second)) {
-		t.Errorf("%v has version %v and the time %v", id, id.Version(), made)
+	if made, ok := taskid.Time(id.String()); !ok || id[8]>>6 != 0b10 || made.Before(before) || made.After(time.Now().Add(time.Second)) {
+		t.Errorf("%v has the time %v, %t", id, made, ok)
 	}
 	s.leaves(id.String())
 }

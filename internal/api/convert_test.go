@@ -5,8 +5,7 @@ import (
 	"slices"
 	"testing"
 	"time"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/core/task"
@@ -77,7 +76,7 @@ func TestFailureFromWire_AllFields_AreConverted(t *testing.T) {
 
 func TestEnqueuingTask_FreshID_UsesTheChecksumOnlyForANewUUID(t *testing.T) {
 	in := enqueuing{limits: &limits{dispatch.Limits{MaxPayload: 1000}}, now: time.Now()}
-	for id, quick := range map[string]bool{uuid.Must(uuid.NewV7()).String(): true, "order-1": false} {
+	for id, quick := range map[string]bool{uuid.NewV7().String(): true, "order-1": false} {
 		var got task.Task
 		if err := in.task(&got, &pb.EnqueueTask{Function: "f", TaskId: id, FreshId: true, Payload: make([]byte, 1000)}); err != nil {
 			t.Fatal(err)

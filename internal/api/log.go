@@ -4,8 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"sync"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"reparto/internal/core/task"
 )
@@ -28,7 +27,7 @@ func (l *taskLog) received(ctx context.Context, t *task.Task) {
 		return
 	}
 	if t.ID == "" {
-		t.ID = uuid.Must(uuid.NewV7()).String()
+		t.ID = uuid.NewV7().String()
 	}
 	if c, ok := ctx.Value(connKey{}).(*connection); ok {
 		c.client.Do(func() { l.log.DebugContext(ctx, "client connected", "remote", remote(ctx)) })

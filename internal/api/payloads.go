@@ -4,8 +4,8 @@ import (
 	"context"
 	"errors"
 	"time"
+	"uuid"
 
-	"github.com/google/uuid"
 	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -42,7 +42,7 @@ func (s *Payloads) PrepareUpload(ctx context.Context, req *pb.PrepareUploadReque
 		return nil, Refuse(err)
 	}
 	if r.TaskID == "" {
-		r.TaskID = uuid.Must(uuid.NewV7()).String()
+		r.TaskID = uuid.NewV7().String()
 	} else if err := task.CheckID(r.TaskID); err != nil {
 		return nil, Refuse(err)
 	}

@@ -5,8 +5,8 @@ import (
 	"errors"
 	"io"
 	"time"
+	"uuid"
 
-	"github.com/google/uuid"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
@@ -46,7 +46,7 @@ func (s *Tasks) Upload(ctx context.Context, target UploadTarget, content io.Read
 	caller := admission.From(ctx)
 	r := payloads.Request{Principal: caller.Owner(), Limit: caller.BlobBytes(), TaskID: target.TaskID}
 	if r.TaskID == "" {
-		r.TaskID = uuid.Must(uuid.NewV7()).String()
+		r.TaskID = uuid.NewV7().String()
 	}
 	for _, err := range []error{task.CheckFunction(target.Function), caller.MaySubmit(target.Function), task.CheckNewID(r.TaskID)} {
 		if err != nil {

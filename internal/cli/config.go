@@ -12,7 +12,7 @@ import (
 	"sync"
 
 	"github.com/spf13/pflag"
-	"go.yaml.in/yaml/v3"
+	"go.yaml.in/yaml/v4"
 
 	"reparto/internal/host/yamlfile"
 	"reparto/internal/text/parse"

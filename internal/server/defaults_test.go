@@ -5,8 +5,7 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"reparto/client/admin"
 	pb "reparto/gen/reparto/v1"
@@ -25,7 +24,7 @@ func TestFunctionDefaults_ChangedBeforeARepeatAtAnotherBalancer_JoinsTheTask(t *
 	for _, at := range []*linked{a, b} {
 		at.work(worker.Handlers{"f": func(context.Context, worker.Task) ([]byte, error) { runs.Add(1); return nil, nil }}, 1)
 	}
-	req := &pb.RunTaskRequest{Task: &pb.EnqueueTask{Function: "f", TaskId: uuid.Must(uuid.NewV7()).String(), FreshId: true}}
+	req := &pb.RunTaskRequest{Task: &pb.EnqueueTask{Function: "f", TaskId: uuid.NewV7().String(), FreshId: true}}
 	for _, step := range []struct {
 		at       *linked
 		defaults admin.FunctionLimits

@@ -9,8 +9,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+	"uuid"
 
-	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
 
 	"reparto/internal/core/task"
@@ -104,7 +104,7 @@ func (s *store) live(b *testing.B, at time.Time, edit func(i int, r *task.Record
 	changes, ends := make([]task.Change, batch), make([]task.Change, batch)
 	durable := &task.Durable{TTL: 7 * 24 * time.Hour, Retention: 24 * time.Hour}
 	for i := range changes {
-		r := storetest.Small(uuid.Must(uuid.NewV7()).String(), task.Succeeded)
+		r := storetest.Small(uuid.NewV7().String(), task.Succeeded)
 		r.Function, r.Durable, r.Enqueued, r.Finished, r.ForgetAt = "images.resize", durable, at, at.Add(time.Millisecond), at.Add(durable.Retention)
 		edit(i, r)
 		r.Outcome.State = r.State

@@ -8,8 +8,8 @@ import (
 	"net/http"
 	"net/url"
 	"time"
+	"uuid"
 
-	"github.com/google/uuid"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
@@ -77,7 +77,7 @@ func (c *Console) newPage(r *http.Request) *page {
 	return &page{c: c, request: request{r}, pageData: pageData{
 		locale: locale{Lang: lang, T: translations[lang]}, Path: r.URL.RequestURI(),
 		Balancer: c.o.Balancer, HasSession: sessionID(r) != "", BySignOn: bySignOn(r),
-		ticket: uuid.Must(uuid.NewV7()).String(), rejected: rejectedOf(r),
+		ticket: uuid.NewV7().String(), rejected: rejectedOf(r),
 	}}
 }
 

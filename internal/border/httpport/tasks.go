@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 	"unicode/utf8"
+	"uuid"
 
-	"github.com/google/uuid"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
@@ -86,7 +86,7 @@ func do[Resp proto.Message](ctx context.Context, b *Border, r *http.Request, met
 func (b *Border) runDurable(w http.ResponseWriter, r *http.Request, t *pb.EnqueueTask, wait time.Duration) error {
 	unnamed := t.TaskId == ""
 	if unnamed { // chosen here, so that it is known even if RunTask fails
-		t.TaskId, t.FreshId = uuid.Must(uuid.NewV7()).String(), true
+		t.TaskId, t.FreshId = uuid.NewV7().String(), true
 	}
 	var now *pb.Task
 	req := &pb.RunTaskRequest{Task: t, Wait: durationpb.New(max(wait, time.Millisecond))} // 0 would be the default

@@ -7,8 +7,8 @@ import (
 	"math"
 	"sync"
 	"time"
+	"uuid"
 
-	"github.com/google/uuid"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
@@ -238,7 +238,7 @@ func (e *examination) holdWorker(ctx context.Context, conn *grpc.ClientConn) hel
 	if err != nil {
 		return held{openErr: err}
 	}
-	name := "doctor-" + uuid.NewString()
+	name := "doctor-" + uuid.NewV4().String()
 	// An error of Send also ends Recv, which returns the reason.
 	_ = stream.Send(&pb.WorkRequest{Register: &pb.Register{WorkerId: name, Functions: []string{name}, Slots: 1, Build: "client doctor"}})
 	first, err := stream.Recv()

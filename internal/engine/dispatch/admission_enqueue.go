@@ -9,6 +9,7 @@ import (
 	"reparto/internal/core/balance"
 	"reparto/internal/core/task"
 	"reparto/internal/engine/waits"
+	"reparto/internal/wire/taskid"
 )
 
 var errNoStore = errors.New("the balancer was started without a store")
@@ -139,7 +140,7 @@ const maxFreshAge = 5 * time.Minute
 // last minutes. Other IDs are looked up even if the client calls them fresh: otherwise
 // the store would find the conflict only during a write, which delays other tasks.
 func IsFresh(id string, now time.Time) bool {
-	created, ok := creationTime(id)
+	created, ok := taskid.Time(id)
 	return ok && now.Sub(created).Abs() <= maxFreshAge
 }
 

@@ -6,25 +6,20 @@ import (
 	"strings"
 	"sync"
 	"time"
+	"uuid"
 
-	"github.com/google/uuid"
+	"reparto/internal/wire/taskid"
 )
 
-// idGenerator generates the IDs of live tasks, UUIDs of version 7. uuid.NewV7 takes a
-// quarter of a microsecond and two allocations per ID, a sixth of the balancer's total
-// cost of a task. Here the IDs of a batch share one timestamp, and several share one
-// allocation: this takes a quarter of the time.
+// idGenerator generates the IDs of live tasks, UUIDs of version 7. uuid.NewV7 reads the clock and the
+// system's random source for each ID. Here the IDs of a batch share one timestamp, and several share one allocation.
 type idGenerator struct {
 	mu     sync.Mutex
 	buffer strings.Builder // the most recent IDs
 }
 
-const (
-	idLength = 36
-	// idsPerAllocation is how many IDs share an allocation. An ID that is kept keeps all
-	// of them in memory.
-	idsPerAllocation = 16
-)
+// idsPerAllocation is how many IDs share an allocation. An ID that is kept keeps all of them in memory.
+const idsPerAllocation = 16
 
 // assignIDs sets the ID of each task that has none.
 func (n *idGenerator) assignIDs(batch []Submission, now time.Time) {
@@ -43,9 +38,9 @@ func (n *idGenerator) next(now time.Time) string {
 	ns := uint64(now.UnixNano())
 	binary.BigEndian.PutUint64(id[:8], ns/1e6<<16|version|ns%1e6>>8) // the fraction in steps of 256 ns (RFC 9562, 6.2, method 3)
 	binary.BigEndian.PutUint64(id[8:], variant|rand.Uint64()>>2)
-	if n.buffer.Cap()-n.buffer.Len() < idLength {
+	if n.buffer.Cap()-n.buffer.Len() < taskid.Length {
 		n.buffer = strings.Builder{}
-		n.buffer.Grow(idsPerAllocation * idLength)
+		n.buffer.Grow(idsPerAllocation * taskid.Length)
 	}
 	from := n.buffer.Len()
 	text, _ := id.MarshalText() // never fails
@@ -55,14 +50,4 @@ func (n *idGenerator) next(now time.Time) string {
 
 // newID returns a UUID of version 7 that sorts after all earlier ones. For live tasks use
 // idGenerator, which is faster.
-func newID() string { return uuid.Must(uuid.NewV7()).String() }
-
-// creationTime returns the creation time in a UUID of version 7, and false for any other
-// ID.
-func creationTime(id string) (created time.Time, ok bool) {
-	u, err := uuid.Parse(id)
-	if err != nil || len(id) != idLength || u.Version() != 7 {
-		return time.Time{}, false
-	}
-	return time.Unix(u.Time().UnixTime()), true
-}
+func newID() string { return uuid.NewV7().String() }

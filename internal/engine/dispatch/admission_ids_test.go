@@ -3,8 +3,9 @@ package dispatch
 import (
 	"testing"
 	"time"
+	"uuid"
 
-	"github.com/google/uuid"
+	"reparto/internal/wire/taskid"
 )
 
 func TestNames_ManyTasks_GetDifferentUUIDsOfTheirTime(t *testing.T) {
@@ -23,19 +24,11 @@ func TestNames_ManyTasks_GetDifferentUUIDsOfTheirTime(t *testing.T) {
 		if i == 3 {
 			continue
 		}
-		if created, ok := creationTime(id); !ok || created.UnixMilli() != now.UnixMilli() || uuid.MustParse(id).Variant() != uuid.RFC4122 {
+		if created, ok := taskid.Time(id); !ok || created.UnixMilli() != now.UnixMilli() || uuid.MustParse(id)[8]>>6 != 0b10 {
 			t.Errorf("%s was made at %v, %v; want %v", id, created, ok, now)
 		}
 	}
 	if !seen["own"] {
 		t.Error("a task lost its own ID")
-	}
-}
-
-func TestMadeAt_OtherIDs_HaveNoTime(t *testing.T) {
-	for _, id := range []string{"", "report", uuid.NewString(), "urn:uuid:" + newID(), newID()[1:]} {
-		if created, ok := creationTime(id); ok {
-			t.Errorf("%q was made at %v", id, created)
-		}
 	}
 }

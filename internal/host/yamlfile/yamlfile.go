@@ -18,7 +18,7 @@ import (
 	"iter"
 	"strings"
 
-	"go.yaml.in/yaml/v3"
+	"go.yaml.in/yaml/v4"
 )
 
 // ErrEmpty is in the error for a file that has only comments and white space.

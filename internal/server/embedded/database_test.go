@@ -12,8 +12,8 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"uuid"
 
-	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
@@ -169,7 +169,7 @@ func TestEnqueue_NewIDIsRepeatedAtAFullReplica_FindsItsTask(t *testing.T) {
 	check(t, admin.New(full).SetFunctionLimits(t.Context(), "f", oneAtATime))
 	_, err := full.Enqueue(t.Context(), client.DurableTask{Function: "f"})
 	check(t, err)
-	job := client.DurableTask{ID: uuid.Must(uuid.NewV7()).String(), Function: "f"}
+	job := client.DurableTask{ID: uuid.NewV7().String(), Function: "f"}
 	_, err = first.Enqueue(t.Context(), job)
 	check(t, err)
 	if _, err := full.Enqueue(t.Context(), job); err != nil {

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+	"uuid"
 
-	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
 
 	"reparto/internal/core/task"
@@ -171,7 +171,7 @@ func finishBare(b *testing.B, bare *pgx.Conn, e *bareColumns) {
 func newTasks(n int) []task.Change {
 	changes := make([]task.Change, n)
 	for i := range changes {
-		r := storetest.Small(uuid.Must(uuid.NewV7()).String(), task.Queued)
+		r := storetest.Small(uuid.NewV7().String(), task.Queued)
 		r.OwnID, r.FreshID = true, true // as the SDK does
 		r.Seq, r.Deadline, r.Durable = 1, time.Now().Add(time.Hour), &task.Durable{TTL: time.Hour, Retention: 24 * time.Hour}
 		changes[i] = storetest.New(r)

@@ -7,8 +7,7 @@ import (
 	"strings"
 	"testing"
 	"time"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"reparto/internal/core/task"
 	"reparto/internal/store/storetest"
@@ -116,7 +115,7 @@ func TestWrite_RepeatedCallHasFailedElsewhere_TaskDoesNotRunAgain(t *testing.T) 
 	}
 	defer closeStore(t, s)
 	for own, kept := range map[time.Duration]time.Duration{0: 7 * day, 3 * day: 3 * day} {
-		r := storetest.Small(uuid.Must(uuid.NewV7()).String(), task.Queued)
+		r := storetest.Small(uuid.NewV7().String(), task.Queued)
 		r.OwnID, r.FreshID, r.Durable = true, true, &task.Durable{Retention: day, FailedRetention: own}
 		failed := r.Clone()
 		failed.State, failed.ForgetAt = task.Failed, time.Now().Add(kept)

@@ -11,8 +11,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+	"uuid"
 
-	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
 
 	"reparto/internal/core/task"
@@ -261,7 +261,7 @@ func TestWrite_RepeatedCallHasFinishedElsewhere_TaskDoesNotRunAgain(t *testing.T
 	url := database(t)
 	a, b := open(t, url, "a"), open(t, url, "b")
 	for _, retention := range []time.Duration{0, time.Minute, 24 * time.Hour, 7 * 24 * time.Hour, 1000 * time.Hour} {
-		r := storetest.Small(uuid.Must(uuid.NewV7()).String(), task.Queued)
+		r := storetest.Small(uuid.NewV7().String(), task.Queued)
 		r.OwnID, r.Durable = true, &task.Durable{Retention: retention}
 		storetest.Write(t, b, storetest.New(r))
 		done := storetest.Small(r.ID, task.Succeeded)

@@ -39,7 +39,7 @@ var restrictions = []restriction{
 	{
 		in: []string{"internal/core/..."},
 		never: []string{
-			"context", "sync/...", "log/...", "net/...", "os/...", "io/...", "math/rand/...", "crypto/rand", "runtime/...", "syscall", "unsafe",
+			"context", "sync/...", "log/...", "net/...", "os/...", "io/...", "math/rand/...", "crypto/rand", "uuid", "runtime/...", "syscall", "unsafe",
 			"github.com/...", "golang.org/...", "go.opentelemetry.io/...",
 		},
 		although: []string{"github.com/agnivade/levenshtein"}, // one pure function

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+	"uuid"
 
-	"github.com/google/uuid"
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
@@ -168,7 +168,7 @@ func (f *filler) addWaitingTasks() {
 	f.add(shop, &pb.EnqueueTask{Function: "without-id"})
 	f.add(shop, &pb.EnqueueTask{Function: "text", TaskId: f.round + ":text", OptionalText: &pb.EnqueueTask_Text{Text: "año"}})
 	for _, size := range []int{20, 2000} { // as the SDKs send tasks without an ID
-		f.add(shop, &pb.EnqueueTask{Function: "fresh", TaskId: must(uuid.NewV7())(f.t).String(), FreshId: true, Payload: content("fresh", size)})
+		f.add(shop, &pb.EnqueueTask{Function: "fresh", TaskId: uuid.NewV7().String(), FreshId: true, Payload: content("fresh", size)})
 	}
 	large := f.plain("large")
 	large.Payload = content("large", 200<<10)

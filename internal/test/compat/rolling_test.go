@@ -13,8 +13,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"reparto/client"
 	pb "reparto/gen/reparto/v1"
@@ -30,7 +29,7 @@ func TestRollingUpgrade_FromTheLastRelease_NoClientNotices(t *testing.T) {
 	testkit.Long(t)
 	t.Parallel()
 	old, next := released(t), today(t)
-	database, cluster := servers.SharedPostgres(t).Database(t), uuid.NewString()
+	database, cluster := servers.SharedPostgres(t).Database(t), uuid.NewV4().String()
 	flags := []string{"--store", database, "--link", servers.SharedRabbitMQ(t).URL(""), "--cluster", cluster}
 	a, b := startNode(t, old, "a", flags), startNode(t, old, "b", flags)
 	backlog := append(a.enqueueBacklog(), b.enqueueBacklog()...)

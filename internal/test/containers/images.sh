@@ -48,7 +48,7 @@ import_debian() {
 import_golang() {
   begin_image
   add /etc/ssl/certs/ca-certificates.crt
-  end_image docker.io/library/golang:1.26 'ENV PATH=/usr/local/go/bin:/usr/bin' 'ENV GOPROXY=off'
+  end_image docker.io/library/golang:1.27 'ENV PATH=/usr/local/go/bin:/usr/bin' 'ENV GOPROXY=off'
 }
 
 import_postgres() {

@@ -15,10 +15,9 @@ import (
 	"testing/fstest"
 	"unicode"
 
-	"github.com/yuin/goldmark"
-	"github.com/yuin/goldmark/ast"
-	"github.com/yuin/goldmark/extension"
-	"github.com/yuin/goldmark/text"
+	"github.com/yuin/goldmark/v2/ast"
+	"github.com/yuin/goldmark/v2/extension"
+	"github.com/yuin/goldmark/v2/parser"
 )
 
 func TestLinks_OfThisTree_Resolve(t *testing.T) {
@@ -160,9 +159,9 @@ func parse(source []byte) page {
 	visit = func(n ast.Node) {
 		switch n := n.(type) {
 		case *ast.Link:
-			p.links = append(p.links, string(n.Destination))
+			p.links = append(p.links, n.Destination.Value(source))
 		case *ast.Image:
-			p.links = append(p.links, string(n.Destination))
+			p.links = append(p.links, n.Destination.Value(source))
 		case *ast.Heading:
 			base := anchor(n, source)
 			unique := base
@@ -175,23 +174,27 @@ func parse(source []byte) page {
 			visit(c)
 		}
 	}
-	visit(goldmark.New(goldmark.WithExtensions(extension.Table)).Parser().Parse(text.NewReader(source)))
+	visit(parser.New(parser.WithExtensions(extension.TableParser)).Parse(source))
 	return p
 }
 
 // anchor returns the name that GitHub gives a heading: its text in lower case, without
 // punctuation, and with a hyphen for each space.
 func anchor(n ast.Node, source []byte) (name string) {
-	if leaf, ok := n.(*ast.Text); ok {
-		return strings.Map(func(r rune) rune {
-			switch {
-			case r == ' ':
-				return '-'
-			case r == '-' || r == '_' || unicode.IsLetter(r) || unicode.IsDigit(r):
-				return unicode.ToLower(r)
-			}
-			return -1
-		}, string(leaf.Value(source)))
+	inAnchor := func(r rune) rune {
+		switch {
+		case r == ' ':
+			return '-'
+		case r == '-' || r == '_' || unicode.IsLetter(r) || unicode.IsDigit(r):
+			return unicode.ToLower(r)
+		}
+		return -1
+	}
+	switch n := n.(type) {
+	case *ast.Text:
+		return strings.Map(inAnchor, n.Value.Value(source))
+	case *ast.CodeSpan:
+		return strings.Map(inAnchor, n.Value.Value(source))
 	}
 	for c := n.FirstChild(); c != nil; c = c.NextSibling() {
 		name += anchor(c, source)

@@ -1,6 +1,7 @@
 package proxies
 
 import (
+	"crypto/sha256"
 	"fmt"
 	"html"
 	"io"
@@ -13,8 +14,7 @@ import (
 	"regexp"
 	"strings"
 	"testing"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"reparto/client"
 	"reparto/internal/api/auth"
@@ -67,7 +67,10 @@ var providers = map[string]provider{
 
 func verified(email string) claims { return claims{"email": email, "email_verified": true} }
 
-func objectID(group string) string { return uuid.NewSHA1(uuid.Nil, []byte(group)).String() }
+func objectID(group string) string {
+	sum := sha256.Sum256([]byte(group))
+	return uuid.UUID(sum[:16]).String()
+}
 
 func renamed(groups []string, rename func(string) string) (all []string) {
 	for _, name := range groups {
@@ -204,7 +207,7 @@ func TestSingleSignOn_ShippedRecipe_GivesRightsByGroup(t *testing.T) {
 	t.Parallel()
 	groups := map[string][]string{"ada": {"finance"}, "otto": {"ops"}, "eve": {"staff"}}
 	for range 199 {
-		groups["ada"] = append(groups["ada"], uuid.NewString())
+		groups["ada"] = append(groups["ada"], uuid.NewV4().String())
 	}
 	for name, p := range providers {
 		t.Run(name, func(t *testing.T) {

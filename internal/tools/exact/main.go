@@ -19,7 +19,7 @@ import (
 )
 
 // knownGo is the Go release for which this tool's patches to the runtime were written.
-const knownGo = "go1.26"
+const knownGo = "go1.27"
 
 func main() {
 	path, err := run()

@@ -1,6 +1,6 @@
 module reparto/internal/tools/pinned/ghz
 
-go 1.26.0
+go 1.27.0
 
 tool github.com/bojand/ghz/cmd/ghz
 
@@ -30,6 +30,7 @@ require (
 	github.com/imdario/mergo v0.3.11 // indirect
 	github.com/jhump/protoreflect v1.15.1 // indirect
 	github.com/jinzhu/configor v1.2.1 // indirect
+	github.com/kr/pretty v0.3.1 // indirect
 	github.com/mitchellh/copystructure v1.0.0 // indirect
 	github.com/mitchellh/reflectwalk v1.0.1 // indirect
 	github.com/pkg/errors v0.9.1 // indirect

@@ -1,0 +1,3 @@
+package taskid
+
+import _ "reparto/internal/test/testkit/surroundings" // the same on every machine

@@ -13,7 +13,8 @@ import (
 	"testing"
 	"time"
 
-	"connectrpc.com/connect"
+	"connectrpc.com/connect/v2"
+	"connectrpc.com/connect/v2/connecthttp"
 	"google.golang.org/grpc"
 
 	pb "reparto/gen/reparto/v1"
@@ -56,14 +57,13 @@ func BenchmarkProtocols(b *testing.B) {
 	}
 	web := &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: callers}}
 	defer web.CloseIdleConnections()
-	by := func(o ...connect.ClientOption) call {
-		c := connect.NewClient[pb.SubmitRequest, pb.SubmitResponse](web, "http://"+at.HTTP+pb.TaskService_Submit_FullMethodName, o...)
+	by := func(o ...connecthttp.Option) call {
+		c := connect.NewClient(connecthttp.NewTransport(web, "http://"+at.HTTP, o...))
+		submit := connect.Spec{Procedure: pb.TaskService_Submit_FullMethodName}
 		return func(ctx context.Context, _ uint64) ([]byte, error) {
-			resp, err := c.CallUnary(ctx, connect.NewRequest(&pb.SubmitRequest{Function: function, Payload: payload}))
-			if err != nil {
-				return nil, err
-			}
-			return resp.Msg.GetResult(), nil
+			resp := &pb.SubmitResponse{}
+			err := c.CallUnary(ctx, submit, &pb.SubmitRequest{Function: function, Payload: payload}, resp)
+			return resp.GetResult(), err
 		}
 	}
 	all := []struct {
@@ -75,9 +75,9 @@ func BenchmarkProtocols(b *testing.B) {
 			resp, err := native[caller].Submit(ctx, &pb.SubmitRequest{Function: function, Payload: payload})
 			return resp.GetResult(), err
 		}},
-		{name: "connect-json", call: by(connect.WithProtoJSON())},
+		{name: "connect-json", call: by(connecthttp.WithProtoJSON())},
 		{name: "connect-proto", call: by()},
-		{name: "gRPC-Web", call: by(connect.WithGRPCWeb())},
+		{name: "gRPC-Web", call: by(connecthttp.WithGRPCWeb())},
 		{name: "POST-functions", call: func(ctx context.Context, _ uint64) ([]byte, error) {
 			req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+at.HTTP+"/v1/functions/"+function, bytes.NewReader(payload))
 			if err != nil {

@@ -2,6 +2,7 @@ package server
 
 import (
 	"bufio"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -10,7 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"connectrpc.com/connect"
+	"connectrpc.com/connect/v2"
+	"connectrpc.com/connect/v2/connecthttp"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials/insecure"
@@ -128,18 +130,22 @@ func TestReadOutput_BadRequests_AreRefused(t *testing.T) {
 func TestReadOutput_ConnectAndGRPCWeb_GetTheItems(t *testing.T) {
 	s := withHTTP(t, Options{})
 	web := &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
-	for name, protocol := range map[string]connect.ClientOption{"Connect": connect.WithProtoJSON(), "gRPC-Web": connect.WithGRPCWeb()} {
-		c := connect.NewClient[pb.ReadOutputRequest, pb.ReadOutputResponse](web, s.url()+pb.TaskService_ReadOutput_FullMethodName, protocol)
-		stream, err := c.CallServerStream(t.Context(), connect.NewRequest(&pb.ReadOutputRequest{TaskId: "t", After: "1:1"}))
+	for name, protocol := range map[string]connecthttp.Option{"Connect": connecthttp.WithProtoJSON(), "gRPC-Web": connecthttp.WithGRPCWeb()} {
+		c := connect.NewClient(connecthttp.NewTransport(web, s.url(), protocol))
+		read := connect.Spec{Procedure: pb.TaskService_ReadOutput_FullMethodName, StreamType: connect.StreamTypeServer}
+		stream, err := c.CallServerStream(t.Context(), read, &pb.ReadOutputRequest{TaskId: "t", After: "1:1"})
 		if err != nil {
 			t.Fatal(err)
 		}
 		var got []string
-		for stream.Receive() {
-			got = append(got, fmt.Sprint(stream.Msg().GetPosition(), " ", len(stream.Msg().GetItems())))
+		for err == nil {
+			resp := &pb.ReadOutputResponse{}
+			if err = stream.Receive(resp); err == nil {
+				got = append(got, fmt.Sprint(resp.GetPosition(), " ", len(resp.GetItems())))
+			}
 		}
-		if want := []string{"1:1 0", "1:2 1", "2:4 2"}; stream.Err() != nil || !slices.Equal(got, want) {
-			t.Errorf("%s: %q, %v; want %q", name, got, stream.Err(), want)
+		if want := []string{"1:1 0", "1:2 1", "2:4 2"}; !errors.Is(err, io.EOF) || !slices.Equal(got, want) {
+			t.Errorf("%s: %q, %v; want %q", name, got, err, want)
 		}
 		_ = stream.Close()
 	}

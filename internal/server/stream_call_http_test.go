@@ -10,7 +10,8 @@ import (
 	"strings"
 	"testing"
 
-	"connectrpc.com/connect"
+	"connectrpc.com/connect/v2"
+	"connectrpc.com/connect/v2/connecthttp"
 
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/test/testkit"
@@ -123,20 +124,22 @@ func TestStreamEvents_PieceArrivesAtOnce_AndLeavingCancels(t *testing.T) {
 func TestStreamCall_ConnectAndGRPCWeb_PassPiecesAtOnce(t *testing.T) {
 	url, next, _ := streamSite(t)
 	web := &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
-	for _, protocol := range []connect.ClientOption{connect.WithProtoJSON(), connect.WithGRPCWeb()} {
-		req := connect.NewRequest(&pb.SubmitRequest{Function: "f", Payload: []byte("a wait")})
-		req.Header().Set("Traceparent", someTrace)
-		calls := connect.NewClient[pb.SubmitRequest, pb.StreamCallResponse](web, url+pb.TaskService_StreamCall_FullMethodName, protocol)
-		stream, err := calls.CallServerStream(t.Context(), req)
+	for _, protocol := range []connecthttp.Option{connecthttp.WithProtoJSON(), connecthttp.WithGRPCWeb()} {
+		ctx, call := connect.NewClientContext(t.Context())
+		call.RequestHeader().Set("Traceparent", someTrace)
+		calls := connect.NewClient(connecthttp.NewTransport(web, url, protocol))
+		spec := connect.Spec{Procedure: pb.TaskService_StreamCall_FullMethodName, StreamType: connect.StreamTypeServer}
+		stream, err := calls.CallServerStream(ctx, spec, &pb.SubmitRequest{Function: "f", Payload: []byte("a wait")})
 		if err != nil {
 			t.Fatal(err)
 		}
-		if !stream.Receive() || string(stream.Msg().GetPieces()[0].GetData()) != "a" {
-			t.Fatalf("got %v, %v", stream.Msg(), stream.Err())
+		first, last := &pb.StreamCallResponse{}, &pb.StreamCallResponse{}
+		if err := stream.Receive(first); err != nil || string(first.GetPieces()[0].GetData()) != "a" {
+			t.Fatalf("got %v, %v", first, err)
 		}
 		next <- struct{}{}
-		if !stream.Receive() || string(stream.Msg().GetOutcome().GetResult()) != someTrace {
-			t.Errorf("got %v, %v", stream.Msg(), stream.Err())
+		if err := stream.Receive(last); err != nil || string(last.GetOutcome().GetResult()) != someTrace {
+			t.Errorf("got %v, %v", last, err)
 		}
 		_ = stream.Close()
 	}

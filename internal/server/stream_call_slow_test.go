@@ -13,7 +13,8 @@ import (
 	"testing"
 	"time"
 
-	"connectrpc.com/connect"
+	"connectrpc.com/connect/v2"
+	"connectrpc.com/connect/v2/connecthttp"
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	pb "reparto/gen/reparto/v1"
@@ -83,18 +84,19 @@ var httpDoors = map[string]func(*testing.T, *http.Client) (isWhole func() bool){
 		}
 	},
 	"connect": func(t *testing.T, c *http.Client) func() bool {
-		calls := connect.NewClient[pb.SubmitRequest, pb.StreamCallResponse](
-			c, "http://"+siteAddress+pb.TaskService_StreamCall_FullMethodName, connect.WithAcceptCompression("gzip", nil, nil))
+		calls := connect.NewClient(connecthttp.NewTransport(
+			c, "http://"+siteAddress, connecthttp.WithCompressors(), connecthttp.WithReadMaxBytes(0)))
+		spec := connect.Spec{Procedure: pb.TaskService_StreamCall_FullMethodName, StreamType: connect.StreamTypeServer}
 		req := &pb.SubmitRequest{Function: "flood", Timeout: durationpb.New(20 * time.Minute)}
-		stream, err := calls.CallServerStream(t.Context(), connect.NewRequest(req))
+		stream, err := calls.CallServerStream(t.Context(), spec, req)
 		if err != nil {
 			t.Fatal(err)
 		}
 		t.Cleanup(func() { _ = stream.Close() })
 		return func() bool {
 			pieces, result := 0, ""
-			for stream.Receive() {
-				pieces, result = pieces+len(stream.Msg().GetPieces()), string(stream.Msg().GetOutcome().GetResult())
+			for resp := new(pb.StreamCallResponse); stream.Receive(resp) == nil; resp.Reset() {
+				pieces, result = pieces+len(resp.GetPieces()), string(resp.GetOutcome().GetResult())
 			}
 			return pieces == 200 && result == "done"
 		}

@@ -10,7 +10,8 @@ import (
 	"sync"
 	"time"
 
-	"connectrpc.com/connect"
+	"connectrpc.com/connect/v2/connectgzip"
+	"connectrpc.com/connect/v2/connecthttp"
 	"github.com/rs/cors"
 	"google.golang.org/grpc/codes"
 
@@ -78,7 +79,8 @@ type Border struct {
 	routes  *http.ServeMux
 	own     gate // to routes
 	servers gate // to the HTTP servers of workers
-	errors  *connect.ErrorWriter
+	errors  *connecthttp.ErrorWriter
+	gzip    limitedGzip
 	origins http.CrossOriginProtection
 	bodies  bodies
 	dropped *forward.Dropped // the headers of requests that no server gets
@@ -110,6 +112,8 @@ func New(s *api.Services, o Options) *Border {
 	b.maxPayload, b.maxMessage = s.MaxSizes()
 	b.bodies.most = int64(o.MaxBodies)
 	b.dropped = forward.NewDropped(o.Log, "a header of callers is not passed on to HTTP servers")
+	b.errors = connecthttp.NewErrorWriter()
+	b.gzip = limitedGzip{Compressor: connectgzip.New(), all: &b.bodies, most: int64(b.maxMessage)}
 	b.addRPCs()
 	b.addRoutes()
 	b.own = b.newGate(b.withMethods(), http.MethodGet, http.MethodPost)

@@ -12,7 +12,9 @@ import (
 	"testing"
 	"time"
 
-	"connectrpc.com/connect"
+	"connectrpc.com/connect/v2"
+	"connectrpc.com/connect/v2/connecthttp"
+	"connectrpc.com/connect/v2/connectproto"
 	"google.golang.org/genproto/googleapis/rpc/errdetails"
 
 	pb "reparto/gen/reparto/v1"
@@ -187,41 +189,44 @@ func TestRPCs_ConnectClient_WorksInEachProtocol(t *testing.T) {
 	t.Cleanup(h2.CloseIdleConnections)
 	for _, c := range []struct {
 		name string
-		http connect.HTTPClient
-		opts []connect.ClientOption
+		http connecthttp.HTTPClient
+		opts []connecthttp.Option
 	}{
 		{"Connect", p.Client(), nil},
-		{"Connect JSON", p.Client(), []connect.ClientOption{connect.WithProtoJSON()}},
-		{"gRPC-Web", p.Client(), []connect.ClientOption{connect.WithGRPCWeb()}},
-		{"gRPC", h2, []connect.ClientOption{connect.WithGRPC()}},
+		{"Connect JSON", p.Client(), []connecthttp.Option{connecthttp.WithProtoJSON()}},
+		{"gRPC-Web", p.Client(), []connecthttp.Option{connecthttp.WithGRPCWeb()}},
+		{"gRPC", h2, []connecthttp.Option{connecthttp.WithGRPC()}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			submit := connect.NewClient[pb.SubmitRequest, pb.SubmitResponse](c.http, p.URL+pb.TaskService_Submit_FullMethodName, c.opts...)
-			got, err := submit.CallUnary(t.Context(), connect.NewRequest(&pb.SubmitRequest{Function: "sum", Payload: []byte("1,2")}))
-			if err != nil || string(got.Msg.GetResult()) != "3" {
+			client := connect.NewClient(connecthttp.NewTransport(c.http, p.URL, c.opts...))
+			submit := connect.Spec{Procedure: pb.TaskService_Submit_FullMethodName}
+			got := &pb.SubmitResponse{}
+			err := client.CallUnary(t.Context(), submit, &pb.SubmitRequest{Function: "sum", Payload: []byte("1,2")}, got)
+			if err != nil || string(got.GetResult()) != "3" {
 				t.Errorf("sum: %v, %v", got, err)
 			}
-			_, err = submit.CallUnary(t.Context(), connect.NewRequest(&pb.SubmitRequest{Function: "nobodys", FailFast: true}))
+			err = client.CallUnary(t.Context(), submit, &pb.SubmitRequest{Function: "nobodys", FailFast: true}, got)
 			info, retry := detailsOf(err)
 			if connect.CodeOf(err) != connect.CodeUnavailable || info.GetReason() != "NO_WORKER" || retry.GetRetryDelay().AsDuration() <= 0 {
 				t.Errorf("no worker: %v with %v, %v", err, info, retry)
 			}
 			short, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 			defer cancel()
-			if _, err := submit.CallUnary(short, connect.NewRequest(&pb.SubmitRequest{Function: "hang"})); connect.CodeOf(err) != connect.CodeDeadlineExceeded {
+			if err := client.CallUnary(short, submit, &pb.SubmitRequest{Function: "hang"}, got); connect.CodeOf(err) != connect.CodeDeadlineExceeded {
 				t.Errorf("deadline: %v", err)
 			}
-			watch := connect.NewClient[pb.WatchTasksRequest, pb.WatchTasksResponse](c.http, p.URL+pb.TaskService_WatchTasks_FullMethodName, c.opts...)
-			stream, err := watch.CallServerStream(t.Context(), connect.NewRequest(&pb.WatchTasksRequest{TaskIds: []string{"missing"}}))
+			watch := connect.Spec{Procedure: pb.TaskService_WatchTasks_FullMethodName, StreamType: connect.StreamTypeServer}
+			stream, err := client.CallServerStream(t.Context(), watch, &pb.WatchTasksRequest{TaskIds: []string{"missing"}})
 			if err != nil {
 				t.Fatal(err)
 			}
 			responses := 0
-			for stream.Receive() {
+			end := stream.Receive(&pb.WatchTasksResponse{})
+			for ; end == nil; end = stream.Receive(&pb.WatchTasksResponse{}) {
 				responses++
 			}
-			if err := stream.Close(); responses != 2 || stream.Err() != nil || err != nil {
-				t.Errorf("watch: %d responses, %v, %v", responses, stream.Err(), err)
+			if err := stream.Close(); responses != 2 || !errors.Is(end, io.EOF) || err != nil {
+				t.Errorf("watch: %d responses, %v, %v", responses, end, err)
 			}
 		})
 	}
@@ -230,7 +235,7 @@ func TestRPCs_ConnectClient_WorksInEachProtocol(t *testing.T) {
 func detailsOf(err error) (info *errdetails.ErrorInfo, retry *errdetails.RetryInfo) {
 	if e, ok := errors.AsType[*connect.Error](err); ok {
 		for _, d := range e.Details() {
-			switch v, _ := d.Value(); v := v.(type) {
+			switch v, _ := connectproto.UnmarshalErrorDetail(d); v := v.(type) {
 			case *errdetails.ErrorInfo:
 				info = v
 			case *errdetails.RetryInfo:

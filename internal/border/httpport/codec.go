@@ -1,9 +1,15 @@
 package httpport
 
 import (
+	"bytes"
+	"context"
+	"errors"
+	"io"
 	"regexp"
 	"strings"
 
+	"connectrpc.com/connect/v2"
+	"connectrpc.com/connect/v2/connectproto"
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
 
@@ -14,88 +20,87 @@ import (
 	"reparto/internal/wire/entries"
 )
 
-// message is the request or response of any RPC. err is the error of its decoding, which
-// is kept for the handler, because Connect would drop its details.
-type message struct {
-	proto.Message
-	err error
-}
+// binary is the codec for protobuf. It limits the entries of a request before it decodes them.
+type binary struct{ connectproto.BinaryCodec }
 
-// binary is connect's codec for protobuf.
-type binary struct{}
-
-func (binary) Name() string { return "proto" }
-
-func (binary) Marshal(m any) ([]byte, error) { return proto.Marshal(inside(m)) }
-
-// MarshalAppend lets Connect reuse its buffers.
-func (binary) MarshalAppend(to []byte, m any) ([]byte, error) {
-	return proto.MarshalOptions{}.MarshalAppend(to, inside(m))
-}
-
-func (binary) Unmarshal(data []byte, m any) error {
-	if err := entries.Check(inside(m).ProtoReflect().Descriptor(), data); err != nil {
-		return keep(m, api.Undecoded(err))
-	}
-	return proto.Unmarshal(data, inside(m))
-}
-
-// MarshalStable and IsBinary are needed for GET.
-func (binary) MarshalStable(m any) ([]byte, error) {
-	return proto.MarshalOptions{Deterministic: true}.Marshal(inside(m))
-}
-
-func (binary) IsBinary() bool { return true }
-
-// text is the codec for JSON, under one of its names. Unlike Connect's own it refuses
-// unknown fields: a field with a typing error would run a task without its payload.
-type text struct{ name string }
-
-func (t text) Name() string { return t.name }
-
-func (t text) Marshal(m any) ([]byte, error) { return t.MarshalAppend(nil, m) }
-
-// MarshalAppend lets Connect reuse its buffers.
-func (text) MarshalAppend(to []byte, m any) ([]byte, error) {
-	all, err := protojson.MarshalOptions{}.MarshalAppend(to, inside(m))
+func (*binary) UnmarshalRead(_ context.Context, from io.Reader, m any) error {
+	data, err := borrowAll(from)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	return append(all[:len(to)], visible.JSON(all[len(to):])...), nil
+	req := m.(proto.Message)
+	if err := entries.Check(req.ProtoReflect().Descriptor(), data); err != nil {
+		return refusedMessageError{api.Undecoded(err)}
+	}
+	return proto.Unmarshal(data, req)
 }
 
-func (text) Unmarshal(data []byte, m any) error {
+// text is the codec for JSON. Unlike Connect's own it refuses unknown fields: a field with a
+// typing error would run a task without its payload.
+type text struct{}
+
+func (text) Name() string { return connect.CodecNameJSON }
+
+func (text) MarshalWrite(_ context.Context, to io.Writer, m any) error {
+	var spare []byte
+	if buffer, ok := to.(*bytes.Buffer); ok {
+		spare = buffer.AvailableBuffer()
+	}
+	data, err := protojson.MarshalOptions{}.MarshalAppend(spare, m.(proto.Message))
+	if err != nil {
+		return err
+	}
+	_, err = to.Write(visible.JSON(data))
+	return err
+}
+
+func (text) UnmarshalRead(_ context.Context, from io.Reader, m any) error {
+	data, err := borrowAll(from)
+	if err != nil {
+		return err
+	}
+	if err := decodeJSON(data, m.(proto.Message)); err != nil {
+		return refusedMessageError{err}
+	}
+	return nil
+}
+
+// decodeJSON fills a request. Its error is for the client.
+func decodeJSON(data []byte, req proto.Message) error {
 	data = textfile.Text(data)
 	if len(data) == 0 {
 		data = []byte("{}") // curl -d '' means a request without fields
 	}
 	if err := entries.CheckJSON(data); err != nil {
-		return keep(m, api.Undecoded(err))
+		return api.Undecoded(err)
 	}
-	if err := protojson.Unmarshal(data, inside(m)); err != nil {
-		return keep(m, badJSON(err, inside(m)))
+	if err := protojson.Unmarshal(data, req); err != nil {
+		return badJSON(err, req)
 	}
-	if req, isBulk := inside(m).(bulkRequest); isBulk {
-		return keep(m, refuseEmptyCondition(data, req))
+	if bulk, isBulk := req.(bulkRequest); isBulk {
+		return refuseEmptyCondition(data, bulk)
 	}
 	return nil
 }
 
-// keep stores the error of decoding in a request. For other messages, it returns the error.
-func keep(m any, err error) error {
-	if to, ok := m.(*message); ok {
-		to.err = err
-		return nil
+// borrowAll returns the bytes of a message, without a copy if possible. They are valid until the codec returns.
+func borrowAll(from io.Reader) ([]byte, error) {
+	if buffer, ok := from.(*bytes.Buffer); ok {
+		return buffer.Next(buffer.Len()), nil
 	}
-	return err
+	return io.ReadAll(from)
 }
 
-// inside returns the message of an RPC, or any other that Connect sends.
-func inside(m any) proto.Message {
-	if m, ok := m.(*message); ok {
-		return m.Message
+// refusedMessageError marks the error of a codec that the client must get as it is, with its details.
+type refusedMessageError struct{ error }
+
+// receiveRequest reads the only request of an RPC into req.
+func receiveRequest(stream connect.ServerStream, req any) error {
+	err := stream.Receive(req)
+	if refused, ok := errors.AsType[refusedMessageError](err); ok {
+		return refused.error // connect has wrapped it in an error without details
 	}
-	return m.(proto.Message)
+	return err
 }
 
 // named finds the field in an error of protojson.

@@ -3,43 +3,62 @@ package httpport
 import (
 	"encoding/json"
 	"errors"
+	"maps"
 	"math"
 	"net/http"
 	"strconv"
 	"strings"
 
-	"connectrpc.com/connect"
+	"connectrpc.com/connect/v2"
+	"connectrpc.com/connect/v2/connectproto"
 	"google.golang.org/genproto/googleapis/rpc/errdetails"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
 
 	"reparto/gen/reason"
 	"reparto/internal/api"
 	"reparto/internal/text/visible"
 )
 
-// toConnect converts an error of the api with its details. Retry-After repeats the delay
-// of a RetryInfo, for clients that know only HTTP.
+// toConnect converts an error of the api with its details.
 func toConnect(err error) *connect.Error {
 	if e, ok := errors.AsType[*connect.Error](err); ok {
 		return e
 	}
 	st := status.Convert(err)
-	e := connect.NewError(connect.Code(st.Code()), errors.New(st.Message()))
+	e := connect.NewError(connect.Code(st.Code()), st.Message())
 	for _, d := range st.Proto().GetDetails() {
-		if detail, err := connect.NewErrorDetail(d); err == nil {
-			e.AddDetail(detail)
+		if detail, err := connectproto.NewErrorDetail(d); err == nil {
+			e = e.WithDetail(detail)
 		}
-	}
-	for _, d := range st.Details() {
-		if retry, ok := d.(*errdetails.RetryInfo); ok {
-			e.Meta().Set("Retry-After", strconv.Itoa(int(math.Ceil(retry.GetRetryDelay().AsDuration().Seconds()))))
-		}
-	}
-	if st.Code() == codes.Unauthenticated {
-		e.Meta().Set("WWW-Authenticate", `Bearer realm="reparto"`)
 	}
 	return e
+}
+
+// detailOf returns the first detail of an error that has the type Detail.
+func detailOf[Detail proto.Message](e *connect.Error) (_ Detail, found bool) {
+	for _, d := range e.Details() {
+		m, err := connectproto.UnmarshalErrorDetail(d) // a worker may send any type, and any bytes
+		if detail, ok := m.(Detail); ok && err == nil {
+			return detail, true
+		}
+	}
+	var none Detail
+	return none, false
+}
+
+// errorHeaders returns the headers that accompany an error. Retry-After repeats the delay of a RetryInfo, for clients
+// that know only HTTP.
+func errorHeaders(e *connect.Error) http.Header {
+	h := http.Header{}
+	if retry, found := detailOf[*errdetails.RetryInfo](e); found {
+		h.Set("Retry-After", strconv.Itoa(int(math.Ceil(retry.GetRetryDelay().AsDuration().Seconds()))))
+	}
+	if e.Code() == connect.CodeUnauthenticated {
+		h.Set("WWW-Authenticate", `Bearer realm="reparto"`)
+	}
+	return h
 }
 
 // problem is an error under /v1. Its code is one of Connect's, and its reason one of the
@@ -64,7 +83,8 @@ var statusOf = map[connect.Code]int{
 // reachedMaxWait reports whether a call has reached its function's max-wait. That gets 503: unlike after a 504, it is
 // certain that the call has not run.
 func reachedMaxWait(e *connect.Error) bool {
-	return reasonOf(e) == string(reason.TaskExpired) && e.Meta().Get("Retry-After") != ""
+	_, mayRetry := detailOf[*errdetails.RetryInfo](e)
+	return mayRetry && reasonOf(e) == string(reason.TaskExpired)
 }
 
 // refuse answers a request with an error, in the format that its client expects.
@@ -75,12 +95,10 @@ func (b *Border) refuse(w http.ResponseWriter, r *http.Request, err error) {
 		return
 	}
 	if !strings.HasPrefix(r.URL.Path, "/v1/") && b.errors.IsSupported(r) {
-		_ = b.errors.Write(w, r, e) // fails if the client has disconnected
+		b.refuseRPC(w, r, e)
 		return
 	}
-	for name, values := range e.Meta() {
-		w.Header()[name] = values
-	}
+	maps.Copy(w.Header(), errorHeaders(e))
 	to := problem{Code: e.Code().String(), Reason: reasonOf(e), Message: e.Message()}
 	code := statusOf[e.Code()]
 	switch {
@@ -103,12 +121,8 @@ func (b *Border) refuse(w http.ResponseWriter, r *http.Request, err error) {
 
 // reasonOf returns the reason of the contract, or the code if there is none.
 func reasonOf(e *connect.Error) string {
-	for _, d := range e.Details() {
-		if m, err := d.Value(); err == nil {
-			if info, ok := m.(*errdetails.ErrorInfo); ok {
-				return info.GetReason()
-			}
-		}
+	if info, found := detailOf[*errdetails.ErrorInfo](e); found {
+		return info.GetReason()
 	}
 	return strings.ToUpper(e.Code().String())
 }

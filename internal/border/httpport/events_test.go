@@ -13,7 +13,8 @@ import (
 	"testing"
 	"time"
 
-	"connectrpc.com/connect"
+	"connectrpc.com/connect/v2"
+	"connectrpc.com/connect/v2/connecthttp"
 
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/api"
@@ -154,12 +155,16 @@ func TestEvents_ManyViewersAndOneThatDoesNotRead_OnlyThatOneIsEnded(t *testing.T
 	if t.Logf("a viewer takes %d KiB, at both ends of its connection", each); each > 512 {
 		t.Error("want at most 512 KiB")
 	}
-	slow := connect.NewClient[pb.WatchTasksRequest, pb.WatchTasksResponse](p.Client(), p.URL+pb.TaskService_WatchTasks_FullMethodName, connect.WithAcceptCompression("gzip", nil, nil))
-	stream, err := slow.CallServerStream(t.Context(), connect.NewRequest(&pb.WatchTasksRequest{All: true}))
-	if err != nil || !stream.Receive() {
-		t.Fatal(err, stream.Err())
+	slow := connect.NewClient(connecthttp.NewTransport(p.Client(), p.URL, connecthttp.WithCompressors()))
+	watch := connect.Spec{Procedure: pb.TaskService_WatchTasks_FullMethodName, StreamType: connect.StreamTypeServer}
+	stream, err := slow.CallServerStream(t.Context(), watch, &pb.WatchTasksRequest{All: true})
+	if err != nil {
+		t.Fatal(err)
 	}
 	defer stream.Close()
+	if err := stream.Receive(&pb.WatchTasksResponse{}); err != nil {
+		t.Fatal(err)
+	}
 	large := strings.Repeat("x", 3<<20)
 	for range 8 { // more than the buffers of a connection hold
 		if got := p.do("POST", "/v1/functions/echo", large, "Prefer: wait=10"); got.code != 200 {

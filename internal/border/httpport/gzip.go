@@ -1,33 +1,43 @@
 package httpport
 
 import (
-	"compress/gzip"
+	"cmp"
+	"errors"
 	"fmt"
 	"io"
 
-	"connectrpc.com/connect"
+	"connectrpc.com/connect/v2"
 	"google.golang.org/grpc/codes"
 
 	"reparto/gen/reason"
 	"reparto/internal/api"
 )
 
-// withGzip replaces connect's gzip, which expands a message to its end even after it has
-// passed the limit, and has no limit for all messages together.
-func (b *Border) withGzip() connect.HandlerOption {
-	return connect.WithCompression("gzip",
-		func() connect.Decompressor { return &expander{all: &b.bodies, most: int64(b.maxMessage)} },
-		func() connect.Compressor { return gzip.NewWriter(io.Discard) })
+// limitedGzip is gzip that counts expanded messages as bodies. Connect itself has no limit for all messages together,
+// and its refusal of a single one has no reason and no advice.
+type limitedGzip struct {
+	connect.Compressor
+	all  *bodies
+	most int64 // bytes of one expanded message
 }
 
-// expander decompresses one message at a time, and counts the result as a body until Close.
+func (g limitedGzip) Decompress(from io.Reader) (io.ReadCloser, error) {
+	expanded, err := g.Compressor.Decompress(from)
+	if err != nil {
+		return nil, gzipCause(err)
+	}
+	return &expander{gzip: expanded, all: g.all, most: g.most}, nil
+}
+
+// gzipCause removes the name of connect's package from an error, which the client will read.
+func gzipCause(err error) error { return cmp.Or(errors.Unwrap(err), err) }
+
+// expander decompresses one message, and counts the result as a body until Close.
 type expander struct {
-	gzip       gzip.Reader
+	gzip       io.ReadCloser
 	all        *bodies
 	most, read int64 // bytes
 }
-
-func (e *expander) Reset(from io.Reader) error { return e.gzip.Reset(from) }
 
 func (e *expander) Read(p []byte) (int, error) {
 	n, err := e.gzip.Read(p)
@@ -39,11 +49,10 @@ func (e *expander) Read(p []byte) (int, error) {
 	case full:
 		return 0, toConnect(api.NewRefusal(codes.ResourceExhausted, reason.QueueFull, tooManyBodies))
 	}
-	return n, err
+	return n, gzipCause(err)
 }
 
 func (e *expander) Close() error {
 	e.all.held.Add(-e.read)
-	e.read = 0
 	return e.gzip.Close()
 }

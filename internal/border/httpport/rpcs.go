@@ -3,9 +3,12 @@ package httpport
 import (
 	"context"
 	"net/http"
+	"strings"
 
-	"connectrpc.com/connect"
+	"connectrpc.com/connect/v2"
+	"connectrpc.com/connect/v2/connecthttp"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/reflect/protoregistry"
@@ -23,20 +26,15 @@ const compressFrom = 1024
 
 // addRPCs serves every unary RPC by Connect, gRPC-Web and gRPC.
 func (b *Border) addRPCs() {
-	common := connect.WithHandlerOptions(
-		connect.WithCodec(binary{}), connect.WithCodec(text{"json"}), connect.WithCodec(text{"json; charset=utf-8"}),
-		connect.WithReadMaxBytes(b.maxMessage), b.withGzip(), connect.WithCompressMinBytes(compressFrom),
-	)
-	b.errors = connect.NewErrorWriter(common)
-	b.addStreams(common)
+	b.addStreams()
 	for _, s := range services {
 		for _, m := range s.Methods {
-			b.addUnary(protoreflect.FullName(s.ServiceName), m.MethodName, common)
+			b.addUnary(protoreflect.FullName(s.ServiceName), m.MethodName)
 		}
 	}
 }
 
-func (b *Border) addUnary(service protoreflect.FullName, name string, common connect.HandlerOption) {
+func (b *Border) addUnary(service protoreflect.FullName, name string) {
 	method, err := protoregistry.GlobalFiles.FindDescriptorByName(service.Append(protoreflect.Name(name)))
 	if err != nil {
 		panic(err) // the package of the service has registered it
@@ -50,25 +48,31 @@ func (b *Border) addUnary(service protoreflect.FullName, name string, common con
 		level = connect.IdempotencyNoSideEffects // allows GET
 	}
 	procedure := "/" + string(service) + "/" + name
-	handler := connect.NewUnaryHandler(procedure, func(ctx context.Context, req *connect.Request[message]) (*connect.Response[message], error) {
-		if req.Msg.err != nil {
-			return nil, toConnect(req.Msg.err)
+	handle := func(ctx context.Context, _ connect.Spec, stream connect.ServerStream) error {
+		req := request.New().Interface()
+		if err := receiveUnary(ctx, stream, req); err != nil {
+			return err
 		}
-		addTrace(req.Msg.Message, requestOf(ctx).Header.Get("Traceparent"))
-		resp, err := b.run(ctx, procedure, req.Msg.Message)
+		addTrace(req, requestOf(ctx).Header.Get("Traceparent"))
+		resp, err := b.run(ctx, procedure, req)
 		if err != nil {
-			return nil, toConnect(err)
+			return err
 		}
-		return connect.NewResponse(&message{Message: resp}), nil
-	}, common, connect.WithIdempotency(level), connect.WithRequestInitializer(func(_ connect.Spec, m any) error {
-		m.(*message).Message = request.New().Interface()
-		return nil
-	}))
+		return stream.Send(resp)
+	}
 	check := checkCall(request.Descriptor())
 	if level != connect.IdempotencyNoSideEffects {
 		check = refusingDryRun(check)
 	}
-	b.addHandler(procedure, check, handler)
+	b.addHandler(connect.Spec{Procedure: procedure, IdempotencyLevel: level}, check, handle)
+}
+
+// receiveUnary is receiveRequest for a unary RPC, which must not run if it has ended while its request was read.
+func receiveUnary(ctx context.Context, stream connect.ServerStream, req any) error {
+	if err := receiveRequest(stream, req); err != nil {
+		return err
+	}
+	return status.FromContextError(ctx.Err()).Err()
 }
 
 // addTrace puts the trace of a request into the metadata of its tasks, unless they have their
@@ -100,42 +104,37 @@ func addTrace(req proto.Message, parent string) {
 }
 
 // addStreams serves the streams that a browser can read: those with one request.
-func (b *Border) addStreams(common connect.HandlerOption) {
-	addStream(b, pb.TaskService_WatchTasks_FullMethodName, common, b.watch)
-	addStream(b, pb.TaskService_ReadOutput_FullMethodName, common, b.readOutput)
-	addStream(b, pb.TaskService_StreamCall_FullMethodName, common, b.streamCall)
+func (b *Border) addStreams() {
+	addStream(b, pb.TaskService_WatchTasks_FullMethodName, b.watch)
+	addStream(b, pb.TaskService_ReadOutput_FullMethodName, b.readOutput)
+	addStream(b, pb.TaskService_StreamCall_FullMethodName, b.streamCall)
 }
 
 func addStream[Request proto.Message, Response any](
-	b *Border, procedure string, common connect.HandlerOption, run func(context.Context, Request, func(*Response) error) error,
+	b *Border, procedure string, run func(context.Context, Request, func(*Response) error) error,
 ) {
 	var none Request
 	kind := none.ProtoReflect().Type()
-	check := checkCall(kind.Descriptor())
-	b.addHandler(procedure, check, connect.NewServerStreamHandler(procedure, func(ctx context.Context, req *connect.Request[message], to *connect.ServerStream[Response]) error {
-		if req.Msg.err != nil {
-			return toConnect(req.Msg.err)
+	handle := func(ctx context.Context, _ connect.Spec, stream connect.ServerStream) error {
+		req := kind.New().Interface().(Request)
+		if err := receiveRequest(stream, req); err != nil {
+			return err
 		}
 		current := requestOf(ctx)
-		err := run(ctx, req.Msg.Message.(Request), func(m *Response) error {
+		return run(ctx, req, func(m *Response) error {
 			current.w.extend()
-			return to.Send(m)
+			return stream.Send(m)
 		})
-		if err != nil {
-			return toConnect(err)
-		}
-		return nil
-	}, common, connect.WithRequestInitializer(func(_ connect.Spec, m any) error {
-		m.(*message).Message = kind.New().Interface()
-		return nil
-	})))
+	}
+	b.addHandler(connect.Spec{Procedure: procedure, StreamType: connect.StreamTypeServer}, checkCall(kind.Descriptor()), handle)
 }
 
 // addHandler serves a procedure to callers that are admitted, which is decided before the body
 // is read.
-func (b *Border) addHandler(procedure string, check func(*http.Request) error, handler http.Handler) {
-	b.routes.HandleFunc(procedure, func(w http.ResponseWriter, r *http.Request) {
-		ctx, caller, err := b.admit(r.Context(), CallerOf(r), procedure)
+func (b *Border) addHandler(spec connect.Spec, check func(*http.Request) error, handle connect.ServerFunc) {
+	handler := b.newHandler(connect.Method{Spec: spec, Handler: handle}, &binary{}, text{})
+	b.routes.HandleFunc(spec.Procedure, func(w http.ResponseWriter, r *http.Request) {
+		ctx, caller, err := b.admit(r.Context(), CallerOf(r), spec.Procedure)
 		if err != nil {
 			b.refuse(w, r, err)
 			return
@@ -145,16 +144,59 @@ func (b *Border) addHandler(procedure string, check func(*http.Request) error, h
 			b.refuse(w, r, err)
 			return
 		}
-		current := &request{r, w.(*response)}
-		b.receive(current.w, r, b.maxMessage, raiseMaxMessage)
-		handler.ServeHTTP(w, r.WithContext(context.WithValue(ctx, requestKey{}, current)))
+		b.serveRPC(ctx, handler, &request{Request: r, w: w.(*response)})
 	})
+}
+
+// newHandler returns the handler of one procedure, for serveRPC.
+func (b *Border) newHandler(m connect.Method, codecs ...connect.Codec) http.Handler {
+	server := connect.NewServer(convertErrors, repeatCharset)
+	server.Register(m)
+	mounted := handlers{}
+	connecthttp.Mount(mounted, server, connecthttp.WithCodecs(codecs...), connecthttp.WithReadMaxBytes(b.maxMessage),
+		connecthttp.WithCompressors(b.gzip), connecthttp.WithCompressMinBytes(compressFrom))
+	return mounted[m.Spec.Procedure]
+}
+
+// handlers collects what Mount registers, by pattern. On the routes themselves, Mount would also add a handler for the
+// unknown methods of each service, which admits no caller.
+type handlers map[string]http.Handler
+
+func (h handlers) Handle(pattern string, handler http.Handler) { h[pattern] = handler }
+
+// serveRPC passes a request to a handler from newHandler. ctx must come from admit.
+func (b *Border) serveRPC(ctx context.Context, handler http.Handler, r *request) {
+	// Connect would refuse these two headers, although the call can be served without them.
+	if r.Header.Get("Connect-Timeout-Ms") == "" {
+		r.Header.Del("Connect-Timeout-Ms")
+	}
+	if r.Method == http.MethodGet {
+		r.Header.Del("Upgrade")
+	}
+	r.namesUTF8 = strings.Contains(strings.ToLower(r.Header.Get("Content-Type")), "utf-8")
+	b.receive(r.w, r.Request, b.maxMessage, raiseMaxMessage)
+	handler.ServeHTTP(r.w, r.WithContext(context.WithValue(ctx, requestKey{}, r)))
+}
+
+// repeatCharset is the interceptor that names the charset of a JSON response if its request does. Without the name,
+// some clients decode the response as Latin-1.
+func repeatCharset(next connect.ServerFunc) connect.ServerFunc {
+	return func(ctx context.Context, spec connect.Spec, stream connect.ServerStream) error {
+		r := requestOf(ctx)
+		contentType := r.w.Header().Get("Content-Type")
+		if r.namesUTF8 && r.Method == http.MethodPost && strings.HasSuffix(contentType, "json") {
+			r.w.Header().Set("Content-Type", contentType+"; charset=utf-8")
+		}
+		return next(ctx, spec, stream)
+	}
 }
 
 // request has the parts of an HTTP request that the handler of an RPC needs.
 type request struct {
 	*http.Request
 	w *response
+	// namesUTF8 means that the client has sent that charset in Content-Type, from which connect removes it.
+	namesUTF8 bool
 }
 
 type requestKey struct{}

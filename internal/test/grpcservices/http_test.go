@@ -8,7 +8,8 @@ import (
 	"sync"
 	"testing"
 
-	"connectrpc.com/connect"
+	"connectrpc.com/connect/v2"
+	"connectrpc.com/connect/v2/connecthttp"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
@@ -60,11 +61,12 @@ func TestHTTP_Proto_PassesThrough(t *testing.T) {
 			t.Errorf("%.40q: %s %s, want %d", c, resp.Status, body, want)
 		}
 	}
-	grpcWeb := connect.NewClient[wrapperspb.StringValue, wrapperspb.StringValue](web, "http://"+b.HTTPAddr().String()+do, connect.WithGRPCWeb())
+	grpcWeb := connect.NewClient(connecthttp.NewTransport(web, "http://"+b.HTTPAddr().String(), connecthttp.WithGRPCWeb()))
 	for _, in := range []string{"", "fail"} {
-		req := connect.NewRequest(wrapperspb.String(in))
-		req.Header().Set("Authorization", "Bearer shop")
-		if _, err := grpcWeb.CallUnary(b.ctx, req); in == "" && err != nil || in != "" && connect.CodeOf(err) != connect.CodeNotFound {
+		ctx, call := connect.NewClientContext(b.ctx)
+		call.RequestHeader().Set("Authorization", "Bearer shop")
+		err := grpcWeb.CallUnary(ctx, connect.Spec{Procedure: do}, wrapperspb.String(in), &wrapperspb.StringValue{})
+		if in == "" && err != nil || in != "" && connect.CodeOf(err) != connect.CodeNotFound {
 			t.Errorf("gRPC-Web, %q: %v", in, err)
 		}
 	}

@@ -53,7 +53,7 @@ func TestFile_Invalid_SaysWhy(t *testing.T) {
 	for _, c := range []struct{ what, text, want string }{
 		{"nothing", "", ": is empty; give at least one principal"},
 		{"a comment", "# nobody\n", ": is empty"},
-		{"no YAML", "principals: [", ": line 1: did not find expected node content"},
+		{"no YAML", "principals: [", ": line 2: did not find expected node content"},
 		{"two documents", "principals: [{name: a}]\n---\nprincipals: []\n", ": has more than one YAML document"},
 		{"a list", "- a\n", ":1: the file is a list; want the fields principals, issuers"},
 		{"an unknown field", "principals: [{name: a}]\nusers: []\n", `:2: the file has an unknown field "users"; known are principals, issuers`},

@@ -2,6 +2,7 @@ package grpcport
 
 import (
 	"context"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -16,8 +17,8 @@ import (
 // one that does not read, although a send blocks for both.
 //
 // gRPC has no API for this, and the bytes on the connection may be those of other streams, as behind a proxy. But gRPC
-// reads the buffers of a message once more for each HTTP/2 frame that flow control and the socket let it write. It
-// reads a message that it compresses only once, so that shows no progress.
+// reads a buffer of a message only when flow control and the socket have let it write those before, so the codec gives
+// it small pieces. It reads a message that it compresses all at once, so that shows no progress.
 type sender struct {
 	grpc.ServerStream
 	ctx      context.Context // has the sender under senderKey
@@ -84,6 +85,9 @@ type codec struct{ wire.Codec }
 // since wire.Codec copies all smaller payloads into one.
 const minWatched = 8 << 10
 
+// pieceSize is the most bytes that leave between two reports of progress: one frame of HTTP/2.
+const pieceSize = 16 << 10
+
 // Marshal implements encoding.CodecV2.
 func (c codec) Marshal(v any) (mem.BufferSlice, error) {
 	s, ok := v.(*sender)
@@ -91,53 +95,75 @@ func (c codec) Marshal(v any) (mem.BufferSlice, error) {
 		return c.Codec.Marshal(v)
 	}
 	buffers, err := c.Codec.Marshal(s.message)
-	for i, b := range buffers {
+	pieces := buffers[:0] // in place, if each buffer is one piece
+	if slices.ContainsFunc(buffers, func(b mem.Buffer) bool { return b.Len() > pieceSize }) {
+		pieces = make(mem.BufferSlice, 0, len(buffers)+buffers.Len()/pieceSize)
+	}
+	for _, b := range buffers {
 		if b.Len() >= minWatched || s.watchAll && b.Len() > 0 {
-			buffers[i] = watchBuffer(b, s)
+			pieces = appendWatched(pieces, b, s)
+		} else {
+			pieces = append(pieces, b)
 		}
 	}
-	return buffers, err
+	return pieces, err
 }
 
-// watchedBuffer calls moved whenever it is read.
+// watchedBuffer is what the pieces of one buffer share.
 type watchedBuffer struct {
-	mem.Buffer // freed with the last of refs
-	moved      func()
-	buffered   func(n int) // may be nil
-	refs       atomic.Int32
+	whole    mem.Buffer // freed with the last of refs
+	pieces   []piece
+	moved    func()
+	buffered func(n int)  // may be nil
+	refs     atomic.Int32 // to all pieces together
 }
 
 var watchedBuffers = sync.Pool{New: func() any { return new(watchedBuffer) }}
 
-// watchBuffer takes over the caller's reference to b.
-func watchBuffer(b mem.Buffer, s *sender) mem.Buffer {
+// appendWatched appends the pieces of b, which take over the caller's reference to it.
+func appendWatched(to mem.BufferSlice, b mem.Buffer, s *sender) mem.BufferSlice {
 	w := watchedBuffers.Get().(*watchedBuffer)
-	w.Buffer, w.moved, w.buffered = b, s.moved, s.buffered
-	w.refs.Store(1)
+	w.whole, w.moved, w.buffered = b, s.moved, s.buffered
+	for data := range slices.Chunk(b.ReadOnlyData(), pieceSize) {
+		w.pieces = append(w.pieces, piece{data, w})
+	}
+	w.refs.Store(int32(len(w.pieces)))
 	if w.buffered != nil {
 		w.buffered(1)
 	}
-	return w
+	for i := range w.pieces {
+		to = append(to, &w.pieces[i])
+	}
+	return to
 }
 
-// ReadOnlyData implements mem.Buffer.
-func (w *watchedBuffer) ReadOnlyData() []byte {
-	w.moved()
-	return w.Buffer.ReadOnlyData()
-}
-
-// Ref implements mem.Buffer.
-func (w *watchedBuffer) Ref() { w.refs.Add(1) }
-
-// Free implements mem.Buffer.
-func (w *watchedBuffer) Free() {
+func (w *watchedBuffer) release() {
 	if w.refs.Add(-1) > 0 {
 		return
 	}
-	w.Buffer.Free()
+	w.whole.Free()
 	if w.buffered != nil {
 		w.buffered(-1)
 	}
-	w.Buffer, w.moved, w.buffered = nil, nil, nil
+	clear(w.pieces)
+	w.whole, w.pieces, w.moved, w.buffered = nil, w.pieces[:0], nil, nil
 	watchedBuffers.Put(w)
 }
+
+// piece is a part of a watched buffer. It calls moved whenever it is read.
+type piece struct {
+	mem.SliceBuffer
+	of *watchedBuffer
+}
+
+// ReadOnlyData implements mem.Buffer.
+func (p *piece) ReadOnlyData() []byte {
+	p.of.moved()
+	return p.SliceBuffer
+}
+
+// Ref implements mem.Buffer.
+func (p *piece) Ref() { p.of.refs.Add(1) }
+
+// Free implements mem.Buffer.
+func (p *piece) Free() { p.of.release() }

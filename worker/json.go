@@ -23,7 +23,7 @@ func JSON[In, Out any](f func(ctx context.Context, t Task, in In) (Out, error)) 
 	return func(ctx context.Context, t Task) ([]byte, error) {
 		var in In
 		if err := json.Unmarshal(t.Payload, &in); err != nil && !(optional && len(t.Payload) == 0) {
-			misfit := steps.Misfit(err) + ": the payload does not fit the handler's type"
+			misfit := steps.Misfit[In](err) + ": the payload does not fit the handler's type"
 			invalid := failure.Error{Reason: string(reason.InvalidPayload), Misfit: misfit}
 			if steps.RunIn(ctx).HasHistory() { // other code has read this payload before
 				invalid.Rollback = misfit + ": " + steps.RollbackAdvice

@@ -42,7 +42,7 @@ func DecodeResult[T any](r *Run, name string, result []byte) (T, error) {
 	if err == nil {
 		return value, nil
 	}
-	problem := fmt.Sprintf("the child's result does not fit the type %T: %s", value, Misfit(err))
+	problem := fmt.Sprintf("the child's result does not fit the type %T: %s", value, Misfit[T](err))
 	if len(result) == 0 {
 		problem = "the child has stored no result; to ignore the result of a job, call it through its field Job"
 	}

@@ -19,7 +19,7 @@ const unreadableAdvice = "make the type read the old value, or " + RollbackAdvic
 func Read[T any](ctx context.Context, r *Run, name string, saved []byte) (T, error) {
 	value, err := decode[T](saved)
 	if err != nil {
-		problem := fmt.Sprintf("the saved value does not fit the type %T: %s", value, Misfit(err))
+		problem := fmt.Sprintf("the saved value does not fit the type %T: %s", value, Misfit[T](err))
 		return value, r.Unreadable(ctx, name, problem)
 	}
 	return value, nil

@@ -3,10 +3,8 @@ package steps
 import (
 	"bytes"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"reflect"
-	"strings"
 	"unicode/utf8"
 
 	"reparto/gen/reason"
@@ -71,19 +69,6 @@ func Decode[T any](name string, saved []byte) (T, error) {
 			fmt.Sprintf("the saved value does not fit the type %T: %v", value, err))
 	}
 	return value, nil
-}
-
-// Misfit describes the error of a decoder for the log. Unlike the text of err, it does not quote the value.
-func Misfit(err error) string {
-	if shape, ok := errors.AsType[shapeError](err); ok {
-		return string(shape)
-	}
-	if wrong, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
-		bare := *wrong
-		bare.Value, _, _ = strings.Cut(wrong.Value, " ") // as in "number 1.5"
-		return bare.Error()
-	}
-	return fmt.Sprintf("the decoder has returned a %T", err)
 }
 
 // shapeError is the error for a value that encoding/json accepts, but changes.

@@ -1,10 +1,18 @@
 // Copies the built modules to dist/cjs as CommonJS, for loaders whose `require` can't load an ES module, such as Jest's.
 
 import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { basename, dirname } from "node:path";
-import { transform } from "esbuild";
+import { basename, dirname, posix } from "node:path";
+import { build, transform } from "esbuild";
 
 const OWN_URL = 'const importMetaUrl = require("node:url").pathToFileURL(__filename).href;';
+/**
+ * These libraries come only as ES modules, so they get a copy too. Each has the name of its copy, and the
+ * exports that the SDK uses. vendor-licenses.txt must cover them.
+ */
+const ESM_ONLY = [
+  { library: "uuid", copy: "vendor/uuid.js", names: "v4, v7" },
+  { library: "@noble/hashes/sha2.js", copy: "vendor/sha2.js", names: "sha256" },
+];
 
 // Not the files of dist, which may still have those that join.mjs wrote last time.
 const modules = readdirSync("src", { recursive: true })
@@ -12,8 +20,20 @@ const modules = readdirSync("src", { recursive: true })
   .map((name) => name.replace(/ts$/, "js"));
 
 rmSync("dist/cjs", { recursive: true, force: true });
+for (const { library, copy, names } of ESM_ONLY) {
+  await build({
+    stdin: { contents: `export { ${names} } from "${library}";`, resolveDir: "." },
+    outfile: `dist/cjs/${copy}`,
+    bundle: true,
+    format: "cjs",
+    platform: "node",
+    banner: { js: `/*! Parts of ${library}. License: MIT; see ../../vendor/LICENSES.txt. */` },
+  });
+}
 for (const file of modules) {
-  const source = readFileSync(`dist/${file}`, "utf8");
+  let source = readFileSync(`dist/${file}`, "utf8");
+  for (const { library, copy } of ESM_ONLY)
+    source = source.replaceAll(`from "${library}"`, `from "./${posix.relative(dirname(file), copy)}"`);
   const { code } = await transform(source, {
     format: "cjs",
     platform: "node",

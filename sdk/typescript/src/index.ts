@@ -1,7 +1,7 @@
 // The client for browsers and Node. It uses `fetch` and the balancer's HTTP port.
 
 import { createConnectTransport } from "@connectrpc/connect-web";
-import { sha256 } from "@noble/hashes/sha2";
+import { sha256 } from "@noble/hashes/sha2.js";
 import { urlOf } from "./address.js";
 import { Blobs } from "./blobs.js";
 import { quote } from "./check.js";

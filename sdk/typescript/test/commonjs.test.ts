@@ -118,7 +118,7 @@ test.each([
   expect(await jest.ended, jest.output()).toBe(0);
 });
 
-test("a CommonJS worker runs in processes, and shares its classes with import where Node can", async () => {
+test("a CommonJS worker runs in processes, and shares its classes with import", async () => {
   const { grpc } = await balancer();
   const root = project(
     "worker.js",
@@ -128,8 +128,7 @@ test("a CommonJS worker runs in processes, and shares its classes with import wh
       .run();`,
   );
   node(`${root}/worker.js`);
-  const { require_module = false } = process.features as { require_module?: boolean };
-  expect((await client(grpc).submit("shared", "")).json()).toBe(require_module);
+  expect((await client(grpc).submit("shared", "")).json()).toBe(true);
 });
 
 test("a CommonJS program has the types of each entry point, and they are those of import", async () => {
@@ -157,7 +156,6 @@ test("a CommonJS program has the types of each entry point, and they are those o
     typeRoots: [resolve("node_modules/@types")],
   };
   writeFileSync(`${root}/tsconfig.json`, JSON.stringify({ compilerOptions }));
-  // Not bin/tsc: Node 20.5 loads no module without an extension.
-  const tsc = node("node_modules/typescript/lib/tsc.js", "-p", root);
+  const tsc = node("node_modules/typescript/bin/tsc", "-p", root);
   expect(await tsc.ended, tsc.output()).toBe(0);
 });

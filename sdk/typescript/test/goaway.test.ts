@@ -1,5 +1,5 @@
 import { once } from "node:events";
-import { connect, createServer, type ServerHttp2Session } from "node:http2";
+import { connect, createServer, type ServerHttp2Session, type ServerHttp2Stream } from "node:http2";
 import type { AddressInfo } from "node:net";
 import { expect, onTestFinished, test } from "vitest";
 import { balancer, client, echo, gate, worker } from "./setup.js";
@@ -11,7 +11,7 @@ test("after a proxy's GOAWAY, new tasks use a new connection and old ones finish
   const sessions: ServerHttp2Session[] = [];
   const upstream = connect(b.grpc).on("error", () => {});
   const proxy = createServer().on("session", (session) => sessions.push(session));
-  proxy.on("stream", (near, headers) => {
+  proxy.on("stream", (near: ServerHttp2Stream, headers) => {
     const far = upstream.request(headers).on("response", (response) => near.respond(response));
     for (const stream of [near, far]) stream.on("error", () => {});
     near.pipe(far).pipe(near);

@@ -38,6 +38,8 @@ test("npm pack holds the built code and nothing else, and that works with its de
       "README.md",
       "package.json",
       "dist/cjs/package.json",
+      "dist/cjs/vendor/sha2.js",
+      "dist/cjs/vendor/uuid.js",
       "dist/vendor/LICENSES.txt",
       ...cjsTypes,
       ...built,

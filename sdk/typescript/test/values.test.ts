@@ -3,7 +3,7 @@
 import { runInNewContext } from "node:vm";
 import { defineFunction, Fail, json, Retry, Worker } from "@reparto/sdk/node";
 import { call, FakeClient } from "@reparto/sdk/testing";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, onTestFinished, test, vi } from "vitest";
 import { balancer, client, echo, logger, worker } from "./setup.js";
 

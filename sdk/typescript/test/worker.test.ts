@@ -37,7 +37,7 @@ describe.each([0, 60_000])("with stallTimeout %i", (stallTimeout) => {
       try {
         structuredClone(null, { transfer: [content.bytes().buffer] });
       } catch {
-        // Node 20 ignores a protected buffer, and later versions throw.
+        // Node refuses to transfer a protected buffer.
       }
       return text;
     }

@@ -10,10 +10,12 @@ export class Pass {
   /** Rejects with an error that must reach the handler, and not the model or the agent's callbacks. */
   readonly halted: Promise<never>;
   readonly step: RunContext["step"];
-  #reject!: (error: unknown) => void;
+  readonly #reject: (error: unknown) => void;
 
   constructor(readonly context: RunContext) {
-    this.halted = new Promise((_, reject) => (this.#reject = reject));
+    const { promise, reject } = Promise.withResolvers<never>();
+    this.halted = promise;
+    this.#reject = reject;
     this.step = context.step; // the first use of it makes the run
   }
 

@@ -92,8 +92,7 @@ export class Stop {
   }
 
   #openWaits() {
-    let close!: () => void;
-    const closed = new Promise<void>((resolve) => (close = resolve));
+    const { promise: closed, resolve: close } = Promise.withResolvers<void>();
     return { count: 0, close, stopped: Promise.race([this.take(), racing(this.#receiveName, closed)]) };
   }
 

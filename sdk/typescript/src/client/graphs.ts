@@ -1,9 +1,9 @@
 // Builds chains and joins from the option `after`.
 
-import { v7 as newId } from "uuid";
 import { quote } from "../check.js";
 import { EMPTY, type Data, type TypedFunction } from "../content.js";
 import type { EnqueueTask } from "../gen/reparto/v1/task_pb.js";
+import { newId } from "../ids.js";
 import { marked } from "../json-string.js";
 import type { Logger } from "../log.js";
 import { afterOf, enqueueTask, MAX_DEPENDENCIES, payloadOf } from "./convert.js";

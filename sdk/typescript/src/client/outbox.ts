@@ -1,8 +1,8 @@
 import { toJsonString } from "@bufbuild/protobuf";
-import { v7 as newId } from "uuid";
 import { string } from "../check.js";
 import { encode, type Data, type TypedFunction } from "../content.js";
 import { EnqueueTaskSchema } from "../gen/reparto/v1/task_pb.js";
+import { newId } from "../ids.js";
 import { marked } from "../json-string.js";
 import { onlyNames } from "../names.js";
 import { tracingOf, type Tracing } from "../tracing.js";

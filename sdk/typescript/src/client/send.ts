@@ -1,6 +1,6 @@
-import { v7 as newId } from "uuid";
 import { string } from "../check.js";
 import { encode, type Data } from "../content.js";
+import { newId } from "../ids.js";
 import { onlyNames } from "../names.js";
 import type { Caller } from "./caller.js";
 import type { CallOptions } from "./options.js";

@@ -3,7 +3,6 @@
 import { create, toBinary } from "@bufbuild/protobuf";
 import { durationFromMs, type Duration } from "@bufbuild/protobuf/wkt";
 import { Code, type ServiceImpl } from "@connectrpc/connect";
-import { v7 as newId } from "uuid";
 import { onAbort } from "../abort.js";
 import { quote } from "../check.js";
 import { nameOfState } from "../client/info.js";
@@ -17,6 +16,7 @@ import {
   type SubmitRequest,
   type TaskService,
 } from "../gen/reparto/v1/task_pb.js";
+import { newId } from "../ids.js";
 import type { Logger } from "../log.js";
 import { isNeeded, isSpared } from "./clean-ups.js";
 import { defaultLimit, msOf, type Entry } from "./entry.js";

@@ -1,6 +1,5 @@
 import { timestampDate } from "@bufbuild/protobuf/wkt";
 import { createClient, type Client as Service } from "@connectrpc/connect";
-import { v7 as newId } from "uuid";
 import { integer, string } from "../check.js";
 import type { Caller } from "../client/caller.js";
 import { Client } from "../client/client.js";
@@ -10,6 +9,7 @@ import type { CallOptions } from "../client/options.js";
 import type { Data } from "../content.js";
 import { flag } from "../flag.js";
 import { Overlap as WireOverlap, ScheduleService } from "../gen/reparto/v1/schedule_pb.js";
+import { newId } from "../ids.js";
 import { onlyNames, type Names } from "../names.js";
 import { enumOf, infoOf, runOf, scheduleOf, timingOf } from "./convert.js";
 import type { Overlap, Schedule, ScheduleInfo, ScheduleRun, Timing } from "./schedule.js";

@@ -7,12 +7,9 @@ export class Lifetime {
   phase: "new" | "running" | "ended" = "new";
   /** Resolves when `Worker.run` has ended, with or without an error. */
   ended: Promise<void> = Promise.resolve();
-  onReady = (): void => {};
-  #onEnded: (error: unknown) => void = () => {};
-  readonly ready = new Promise<void>((resolve, reject) => {
-    this.onReady = resolve;
-    this.#onEnded = reject;
-  });
+  readonly #readiness = Promise.withResolvers<void>();
+  readonly ready = this.#readiness.promise;
+  readonly onReady: () => void = this.#readiness.resolve;
 
   constructor() {
     this.ready.catch(() => {}); // avoids an unhandled rejection; Worker.run reports the error
@@ -23,8 +20,8 @@ export class Lifetime {
     this.phase = "running";
     const outcome = work.finally(() => (this.phase = "ended"));
     this.ended = outcome.then(
-      () => this.#onEnded(new Error("the worker stopped before it was ready")),
-      this.#onEnded,
+      () => this.#readiness.reject(new Error("the worker stopped before it was ready")),
+      this.#readiness.reject,
     );
     return outcome;
   }

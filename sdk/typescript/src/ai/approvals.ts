@@ -113,7 +113,8 @@ export class Approvals {
           { id: options.toolCallId, tool: toolName, input },
           { approved: type === "approved", reason },
         );
-      if (!type || ["not-applicable", "approved", "denied"].includes(type)) return status;
+      if (!type) return undefined; // a saved `false` of `needsApproval` would deny the call in `toolApproval`
+      if (["not-applicable", "approved", "denied"].includes(type)) return status;
       turn.held.set(options.toolCallId, reason);
       return undefined;
     };

@@ -77,7 +77,7 @@ export async function collect(
 /** Some clients finish a stream that has merely ended, with a reason of their own and none of the provider. */
 function lacksReason({ finishReason }: Part): boolean {
   const { unified, raw } = Object(finishReason);
-  return finishReason === "unknown" || (!raw && (unified === "other" || unified === "error"));
+  return finishReason === "unknown" || (!raw && ["interrupted", "other", "error"].includes(unified));
 }
 
 /** Chat Completions end with a chunk that has the usage and no choices. The clients hide the `[DONE]` after it. */
@@ -112,12 +112,21 @@ async function* meaningful(stream: AsyncIterable<Part>): AsyncGenerator<Part, vo
   for await (const part of stream) {
     if (part.type === "error") throw part.error;
     if (part.type === "raw") chunk = part.rawValue;
-    if (part.type === "finish" && lacksReason(part) && !isLastChunk(chunk))
-      throw new UnconfirmedReply(
-        "the model's stream has ended without a finish reason: if its server never sends one, set stream: false",
-      );
-    if (part.type !== "raw" && part.type !== "ping") yield part;
+    if (part.type === "finish") yield confirmed(part, chunk);
+    else if (part.type !== "raw" && part.type !== "ping") yield part;
   }
+}
+
+/** Returns the part that finishes a stream. It throws if the stream may have been cut. */
+function confirmed(finish: Part, lastChunk: unknown): Part {
+  if (!lacksReason(finish)) return finish;
+  if (!isLastChunk(lastChunk))
+    throw new UnconfirmedReply(
+      "the model's stream has ended without a finish reason: if its server never sends one, set stream: false",
+    );
+  // The reply is whole, so it gets the reason that `doGenerate` would give.
+  const isInterrupted = Object(finish.finishReason).unified === "interrupted";
+  return isInterrupted ? { ...finish, finishReason: { unified: "other" } } : finish;
 }
 
 /** Emits a text in items that fit. Returns its end, if that is only the first half of a character. */

@@ -21,8 +21,8 @@ const cases = variants.flat();
 /** Each scenario is killed with one version and API, and with all of them if ALL_KILLS is set. */
 const killed = process.env.ALL_KILLS ? cases : variants.map((each, i) => each[i % each.length]!);
 
-async function stage({ name, api }: Case) {
-  const { url, requests } = await provider(api, scenarios[name]!.answers);
+async function stage({ name, version, api }: Case) {
+  const { url, requests } = await provider(version, api, scenarios[name]!.answers);
   const effects: string[] = [];
   // Anthropic's client adds this field to the tools of a stream.
   const sent = () => JSON.parse(JSON.stringify(requests).replaceAll(',"eager_input_streaming":true', ""));

@@ -3,8 +3,8 @@
 import { childTool, runAgent, type AgentOptions } from "@reparto/sdk/ai";
 import { Snooze, type TaskContext } from "@reparto/sdk/node";
 import { FakeClient } from "@reparto/sdk/testing";
-import * as ai6 from "ai";
-import * as ai7 from "ai-7";
+import * as ai7 from "ai";
+import * as ai6 from "ai-6";
 import { describe, expect, test, vi } from "vitest";
 import { API_KEY, APIS, DONE, inputSchema, PAY, PROMPT, schema, shop, SHOPPING } from "./ai-scenarios.js";
 import type { Api, Sdk } from "./ai-scenarios.js";
@@ -26,7 +26,7 @@ describe.each([6, 7])("with the AI SDK %i", (version) => {
     runAgent(context, "a", agentOf(settings), PROMPT, { modelStep: { backoff: 0 }, ...options });
 
   async function run(api: Api, answers: Answer[], settings?: object, options?: AgentOptions) {
-    const { model, requests } = await provider(api, answers);
+    const { model, requests } = await provider(version, api, answers);
     const task = await start(async (context) => (await ask(context, { model, ...settings }, options)).text);
     return { ...task, requests };
   }
@@ -97,7 +97,7 @@ describe.each([6, 7])("with the AI SDK %i", (version) => {
 
   test("a retry asks again after a failed reply, unless the handler has gone on", async () => {
     for (const fallsBack of [false, true]) {
-      const { model, requests } = await provider("chat", [{ status: 401 }, DONE]);
+      const { model, requests } = await provider(version, "chat", [{ status: 401 }, DONE]);
       const replyTo = { id: "1", text: () => "Hello" };
       const { c, id, answer } = await start(async (context) => {
         const reply = await ask(context, { model }, { replyTo }).catch(async (error: unknown) => {
@@ -117,7 +117,7 @@ describe.each([6, 7])("with the AI SDK %i", (version) => {
     [{ text: "long".repeat(500) }, "2000 characters for 5 tokens"],
     [{ status: 401, headers: { "set-cookie": API_KEY } }, "status 401"],
   ])("a caught error is the AI SDK's in each pass: %#", async (reply, expected) => {
-    const { model, requests } = await provider("chat", [reply]);
+    const { model, requests } = await provider(version, "chat", [reply]);
     let caught: unknown;
     const { c, answer } = await start(async (context) => {
       const error = await ask(context, { model, output: ai.Output.object({ schema }) }).catch((e) => e);
@@ -133,7 +133,7 @@ describe.each([6, 7])("with the AI SDK %i", (version) => {
   });
 
   test("an interrupted tool adds to the changes of a saved one", async () => {
-    const { model } = await provider("chat", SHOPPING);
+    const { model } = await provider(version, "chat", SHOPPING);
     const effect = vi.fn(String);
     const interrupt = vi.fn().mockImplementationOnce(() => {
       throw new Snooze("1m");
@@ -172,7 +172,7 @@ describe.each([6, 7])("with the AI SDK %i", (version) => {
 
     test.each(names)("a call keeps the outcome that it had with the tool %s", async (first) => {
       execute.mockClear();
-      const { model } = await provider("chat", [PAY]);
+      const { model } = await provider(version, "chat", [PAY]);
       const results: unknown[] = [];
       let settings = versions[first];
       const { c, id, answer } = await start(async (context) => {
@@ -198,7 +198,7 @@ describe.each([6, 7])("with the AI SDK %i", (version) => {
     });
 
     test("the model gets the result of a removed tool, and is not offered it", async () => {
-      const { model, requests } = await provider("chat", [PAY, { status: 401 }, DONE]);
+      const { model, requests } = await provider(version, "chat", [PAY, { status: 401 }, DONE]);
       let settings = versions.free;
       const { c, id, answer } = await start(
         async (context) => (await ask(context, { model, ...settings })).text,
@@ -210,7 +210,7 @@ describe.each([6, 7])("with the AI SDK %i", (version) => {
     });
 
     test("a call without an outcome, as 0.5.0 left a refused one, does not run once the next reply is saved", async () => {
-      const { model } = await provider("chat", [PAY, DONE]);
+      const { model } = await provider(version, "chat", [PAY, DONE]);
       const pay = vi.fn();
       let isOld = true;
       const { c, id, answer } = await start(async (context) => {
@@ -235,7 +235,7 @@ test.each([
     {},
   ],
 ])("%s is refused before the first request", async (name, settings, call) => {
-  const { model, requests } = await provider("chat", [DONE]);
+  const { model, requests } = await provider(7, "chat", [DONE]);
   const agent = new ai7.ToolLoopAgent({ model, ...settings } as never);
   const { answer } = await start(
     async (c) => (await runAgent(c, "a", agent, { ...PROMPT, ...call } as never)).text,

@@ -5,8 +5,11 @@ import { createOpenAI, openai } from "@ai-sdk/openai";
 import { createOpenAICompatible } from "@ai-sdk/openai-compatible";
 import { runAgent } from "@reparto/sdk/ai";
 import type { TaskContext } from "@reparto/sdk/node";
-import * as ai6 from "ai";
-import * as ai7 from "ai-7";
+import * as ai7 from "ai";
+import * as ai6 from "ai-6";
+import { createAnthropic as createAnthropic6 } from "ai-6-anthropic";
+import { createOpenAI as createOpenAI6, openai as openai6 } from "ai-6-openai";
+import { createOpenAICompatible as createOpenAICompatible6 } from "ai-6-openai-compatible";
 import { z } from "zod";
 import type { Answer } from "./providers.js";
 
@@ -14,12 +17,17 @@ export const API_KEY = "sk-not-for-the-store";
 export const APIS = ["chat", "responses", "messages"] as const;
 export type Api = (typeof APIS)[number] | "compatible";
 
-export function modelAt(api: Api, baseURL: string) {
+const CLIENTS_6 = { anthropic: createAnthropic6, openai: createOpenAI6, compatible: createOpenAICompatible6 };
+const CLIENTS_7 = { anthropic: createAnthropic, openai: createOpenAI, compatible: createOpenAICompatible };
+
+/** Returns a model of the provider's client for that version of the AI SDK. Like `Sdk`, it has the types of 6. */
+export function modelAt(version: number, api: Api, baseURL: string) {
+  const clients = (version === 6 ? CLIENTS_6 : CLIENTS_7) as typeof CLIENTS_6;
   const options = { baseURL, apiKey: API_KEY };
-  if (api === "compatible") return createOpenAICompatible({ ...options, name: "local" })("m");
+  if (api === "compatible") return clients.compatible({ ...options, name: "local" })("m");
   return api === "messages"
-    ? createAnthropic(options)("claude-sonnet-4-5")
-    : createOpenAI(options)[api]("gpt-4.1");
+    ? clients.anthropic(options)("claude-sonnet-4-5")
+    : clients.openai(options)[api]("gpt-4.1");
 }
 
 export type Sdk = typeof ai6;
@@ -83,6 +91,8 @@ interface Scenario {
   only?: Api;
   /** The first version that has the feature. */
   since?: number;
+  /** The version of the AI SDK whose providers make the model, if it is not that of the agent. */
+  modelVersion?: number;
 }
 
 export const scenarios: Record<string, Scenario> = {
@@ -138,6 +148,7 @@ export const scenarios: Record<string, Scenario> = {
     settings: ({ model, ai }) => ({ model: redacting(ai, model) }),
   },
   "middleware of version 6": {
+    modelVersion: 6,
     only: "chat",
     answers: [{ text: "The PIN is 1234." }],
     settings: ({ model }) => ({ model: redacting(ai6, model) }),
@@ -145,8 +156,8 @@ export const scenarios: Record<string, Scenario> = {
   "a subclass that redacts": {
     only: "chat",
     answers: [{ text: "The PIN is 1234." }],
-    settings: ({ model }) => ({
-      model: Object.assign(Object.create(model), { doGenerate: redacting(ai6, model).doGenerate }),
+    settings: ({ model, ai }) => ({
+      model: Object.assign(Object.create(model), { doGenerate: redacting(ai, model).doGenerate }),
     }),
   },
   "built-in middleware": {
@@ -326,7 +337,10 @@ export const scenarios: Record<string, Scenario> = {
   "partial images": {
     only: "responses",
     answers: [{ image: "BBBB", ...DONE }],
-    settings: () => ({ tools: { image_generation: openai.tools.imageGeneration({ partialImages: 1 }) } }),
+    settings: ({ ai }) => {
+      const { tools } = ai === ai6 ? openai6 : openai;
+      return { tools: { image_generation: tools.imageGeneration({ partialImages: 1 }) } };
+    },
   },
 };
 
@@ -361,8 +375,8 @@ export async function play(
   context?: TaskContext,
 ) {
   const ai = (version === 6 ? ai6 : ai7) as Sdk;
-  const { settings, call = PROMPT } = scenarios[name]!;
-  const model = modelAt(api, url);
+  const { settings, call = PROMPT, modelVersion = version } = scenarios[name]!;
+  const model = modelAt(modelVersion, api, url);
   const effect: Effect = (what) => {
     record(JSON.stringify(what));
     return JSON.stringify(what);

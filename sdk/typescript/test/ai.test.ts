@@ -4,8 +4,8 @@ import { readFileSync } from "node:fs";
 import { childTool, runAgent, type AgentOptions } from "@reparto/sdk/ai";
 import { defineFunction, Fail, type Client, type StepKeys } from "@reparto/sdk/node";
 import { FakeClient } from "@reparto/sdk/testing";
-import * as ai6 from "ai";
-import * as ai7 from "ai-7";
+import * as ai7 from "ai";
+import * as ai6 from "ai-6";
 import { describe, expect, expectTypeOf, onTestFinished, test, vi } from "vitest";
 import { z } from "zod";
 // @ts-expect-error -- it has no types, since a worker in another process imports it too
@@ -299,8 +299,8 @@ test("the code of the guide runs", async () => {
 });
 
 test.each([
-  ["worker", "ai-7"],
-  ["balancer", "ai"],
+  ["worker", "ai"],
+  ["balancer", "ai-6"],
 ])(
   "after kill -9 of the %s at each point, nothing finished runs twice (%s)",
   { timeout: 400_000 },

@@ -41,7 +41,7 @@ async function answerInPage(chat, answer) {
     await chat.call("addToolApprovalResponse", { id: approval.id, ...answer });
 }
 
-describe.each(["ai", "ai-7"])("with the package %s", (ai) => {
+describe.each(["ai-6", "ai"])("with the package %s", (ai) => {
   const open = (config) => stage.open({ ai, ...config });
 
   /** Acts on a plain route and on a task. The pages, a reload, the effects and the model's prompts must agree. */
@@ -183,7 +183,7 @@ describe.each(["ai", "ai-7"])("with the package %s", (ai) => {
       await compare(act, { approveInPage: true });
     });
 
-    test.runIf(ai === "ai-7")("rules that approve and deny", async () => {
+    test.runIf(ai === "ai")("rules that approve and deny", async () => {
       const toolApproval = { find: "approved", mail: { type: "denied", reason: "no mail" } };
       await compare((chat) => chat.say("rules"), { settings: { toolApproval } });
     });
@@ -254,7 +254,7 @@ describe.each(["ai", "ai-7"])("with the package %s", (ai) => {
       await chat.release();
       await chat.idle();
       const messages = await chat.messages();
-      if (ai === "ai")
+      if (ai === "ai-6")
         messages[1].parts = messages[1].parts.filter((part) => !part.providerMetadata?.reparto?.discarded);
       expect(comparable(messages)).toEqual(expected);
       expect(comparable(await chat.history())).toEqual(expected);
@@ -281,7 +281,7 @@ describe.each(["ai", "ai-7"])("with the package %s", (ai) => {
     });
   });
 
-  const handlers = ai === "ai" ? [{ ownLoop: false }, { ownLoop: true }] : [{ ownLoop: false }];
+  const handlers = ai === "ai-6" ? [{ ownLoop: false }, { ownLoop: true }] : [{ ownLoop: false }];
   describe.each(handlers)("%o", (config) => {
     const child = childTool("unserved", { inputSchema: z.object({}) });
 
@@ -373,7 +373,7 @@ test("the code of the guide to web pages runs", async () => {
     format: "esm",
     write: false,
   });
-  const tab = await stage.tab("ai", "second");
+  const tab = await stage.tab("ai-6", "second");
   await tab.addScriptTag({ type: "module", content: outputFiles[0].text });
   await expect.poll(() => tab.textContent("output")).toBe("one two three: succeeded");
   expect(await tab.title()).toBe("6");
@@ -385,7 +385,7 @@ describe("after 0.6.0", () => {
 
   test("its chat is read as before, and goes on across the upgrade", async () => {
     const [fn, id] = ["chat.upgraded", "upgraded"];
-    const chat = await stage.open({ ai: "ai", fn, id, ownLoop: true });
+    const chat = await stage.open({ ai: "ai-6", fn, id, ownLoop: true });
     await stage.alice.enqueue(fn, "", { id });
     for (const [i, text] of ["a tool that fails", "text around calls", "pay"].entries())
       await stage.alice.send(id, "message", text, { id: `m${i}` });
@@ -409,7 +409,7 @@ describe("after 0.6.0", () => {
   });
 
   test("a loop of its manual gives a page no more secrets", async () => {
-    const chat = await stage.open({ ai: "ai", ownLoop: true });
+    const chat = await stage.open({ ai: "ai-6", ownLoop: true });
     for (const text of [
       "reasoning, sources and a file",
       "a tool that fails",

@@ -10,7 +10,7 @@ const root = createRoot(document.body.appendChild(document.createElement("div"))
 const transports = new Map();
 let views = 0;
 
-function Chat({ id, transport, history, isPlain, stopsOnLeaving, onShown }) {
+function Chat({ id, transport, history, isPlain, onShown }) {
   const chat = useChat({
     id,
     transport,
@@ -20,8 +20,6 @@ function Chat({ id, transport, history, isPlain, stopsOnLeaving, onShown }) {
     sendAutomaticallyWhen: ai.lastAssistantMessageIsCompleteWithApprovalResponses,
   });
   const { stop } = chat;
-  // As the hook of @ai-sdk/react 4 does.
-  useEffect(() => (stopsOnLeaving ? () => void stop() : undefined), [stop, stopsOnLeaving]);
   useEffect(() => {
     globalThis.view = { ...chat, stop: isPlain ? stop : () => transport.stop(id) };
     onShown();

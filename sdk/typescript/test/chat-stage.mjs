@@ -11,8 +11,8 @@ import { createClient, TaskChatTransport } from "@reparto/sdk";
 import { runChat } from "@reparto/sdk/ai";
 import { Worker } from "@reparto/sdk/node";
 import { startBalancer } from "@reparto/sdk/testing";
-import * as ai6 from "ai";
-import * as ai7 from "ai-7";
+import * as ai7 from "ai";
+import * as ai6 from "ai-6";
 import { build } from "esbuild";
 import { chromium } from "playwright-core";
 import { expect } from "vitest";
@@ -20,7 +20,9 @@ import { principals, tokenOf, workerToken, writeAuthFile } from "../examples/sup
 import { ownLoop, Script } from "./chat-script.mjs";
 import { all, logger } from "./setup.js";
 
-const PACKAGES = { ai: ai6, "ai-7": ai7 };
+const PACKAGES = { "ai-6": ai6, ai: ai7 };
+/** What a page imports in place of the latest packages. */
+const ALIASES = { "ai-6": { ai: "ai-6", "@ai-sdk/react": "ai-6-react" } };
 
 export class Stage {
   /** By ID. */
@@ -123,7 +125,7 @@ export class Stage {
       return response.end(`<!doctype html><body><script src="page.js?${ai}"></script>`);
     const options = { entryPoints: ["test/chat-page.jsx"], jsx: "automatic", bundle: true, write: false };
     if (!this.#bundles.has(ai))
-      this.#bundles.set(ai, build({ ...options, alias: { ai }, minifyWhitespace: true }));
+      this.#bundles.set(ai, build({ ...options, alias: ALIASES[ai], minifyWhitespace: true }));
     const { outputFiles } = await this.#bundles.get(ai);
     response.writeHead(200, { "Content-Type": "text/javascript", "Cache-Control": "max-age=3600" });
     response.end(outputFiles[0].contents);
@@ -151,10 +153,10 @@ class Chat {
   }
 
   show(more) {
-    const { id, fn, ai, isPlain, approveInPage } = this.config;
+    const { id, fn, isPlain, approveInPage } = this.config;
     const options = { fullMessages: !this.config.ownLoop, approveInPage };
     const account = { baseUrl: this.stage.balancer.http, token: tokenOf("alice") };
-    const config = { id, fn, isPlain, options, stopsOnLeaving: ai === "ai-7", ...account, ...more };
+    const config = { id, fn, isPlain, options, ...account, ...more };
     return this.tab.evaluate((given) => globalThis.show(given), config);
   }
 

@@ -5,8 +5,8 @@ import { TaskChatTransport, type ChatMetadata } from "@reparto/sdk";
 import { runAgent, runChat } from "@reparto/sdk/ai";
 import { FakeClient } from "@reparto/sdk/testing";
 import { transform } from "esbuild";
-import * as ai6 from "ai";
-import * as ai7 from "ai-7";
+import * as ai7 from "ai";
+import * as ai6 from "ai-6";
 import { describe, expect, onTestFinished, test } from "vitest";
 import { z } from "zod";
 import { provider, type Answer } from "./providers.js";
@@ -71,7 +71,7 @@ describe.each([6, 7])("with the AI SDK %i", (version) => {
   async function serve(answers: Answer[]) {
     const b = await balancer();
     const c = client(b.http, "http");
-    const { model } = await provider("chat", answers);
+    const { model } = await provider(version, "chat", answers);
     const pay = ai.tool({ inputSchema: z.object({}), needsApproval: true, execute: () => "paid" });
     const agent = new ai.ToolLoopAgent({ model, tools: { pay } });
     worker(b.grpc, {
@@ -122,7 +122,7 @@ describe.each([6, 7])("with the AI SDK %i", (version) => {
   test("the loop in the reference outlives a 400, and its model remembers the calls of tools", async () => {
     const b = await balancer();
     const answers: Answer[] = [{ calls: [["pay"]] }, { text: "Done." }, { status: 400 }, { text: "Yes." }];
-    const { model, requests } = await provider("chat", answers);
+    const { model, requests } = await provider(version, "chat", answers);
     const pay = ai.tool({ inputSchema: z.object({}), execute: () => "paid" });
     const agent = new ai.ToolLoopAgent({ model, tools: { pay } });
     const task = (_: string, chat: never) => worker(b.grpc, { chat });
@@ -148,7 +148,7 @@ describe.each([6, 7])("with the AI SDK %i", (version) => {
     ["messages", true],
     ["messages", false],
   ] as const)("runChat works with a provider's client for %s, with stream: %s", async (api, stream) => {
-    const { model } = await provider(api, [
+    const { model } = await provider(version, api, [
       { thinking: "Hm.", text: "One moment. ", calls: [["pay"]] },
       { text: "Done." },
       { text: "Yes." },
@@ -167,7 +167,7 @@ describe.each([6, 7])("with the AI SDK %i", (version) => {
   async function idleChat() {
     const b = await balancer();
     const c = client(b.http, "http");
-    const { model } = await provider("chat", [{ text: "Hello." }, { text: "Who are you?" }]);
+    const { model } = await provider(version, "chat", [{ text: "Hello." }, { text: "Who are you?" }]);
     const agent = new ai.ToolLoopAgent({ model });
     worker(b.grpc, {
       chat: (task, context) => runChat(task, context, agent, { idleTimeout: task.text() ? "1ms" : "1h" }),

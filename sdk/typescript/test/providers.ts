@@ -127,7 +127,7 @@ async function respond(response: ServerResponse, api: Api, reply: Reply, body: B
 }
 
 /** Returns a model that gives these answers in turn, and the bodies of its requests without the wish for a stream. */
-export async function provider(api: Api, answers: Answer[]) {
+export async function provider(version: number, api: Api, answers: Answer[]) {
   const requests: object[] = [];
   const server = createServer((request, response) => {
     const answered = json(request).then((body) => {
@@ -142,5 +142,5 @@ export async function provider(api: Api, answers: Answer[]) {
   await once(server.listen(0, "127.0.0.1"), "listening");
   onTestFinished(() => server.close().closeAllConnections());
   const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
-  return { model: modelAt(api, url), requests, url };
+  return { model: modelAt(version, api, url), requests, url };
 }

@@ -14,13 +14,11 @@ const checkFail = onlyNames<ErrorOptions>(
 /** Throw it to fail the task with a reason of your own: in CAPITALS by convention, at most 128 bytes. */
 export class Fail extends Error {
   override name = "Fail";
+  readonly reason: Reason;
 
-  constructor(
-    readonly reason: Reason,
-    message?: string,
-    options?: ErrorOptions,
-  ) {
+  constructor(reason: Reason, message?: string, options?: ErrorOptions) {
     super(message, options);
+    this.reason = reason;
     if (new.target === Fail && !isError(options)) checkFail(options);
   }
 }

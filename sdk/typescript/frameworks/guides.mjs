@@ -153,6 +153,8 @@ test("NestJS and Jest", async (t) => {
   };
   write("tsconfig.json", JSON.stringify({ compilerOptions }));
   const jest = start(
+    "node",
+    "--experimental-vm-modules", // NestJS comes only as ES modules
     join(here, "node_modules/.bin/jest"),
     "--preset=ts-jest",
     "--cacheDirectory=.cache",

@@ -3,8 +3,8 @@
 import { expect, test } from "vitest";
 import { balancer, node } from "./setup.js";
 
-/** Measured on Node 20; Node 26 allocates a third less. If you raise one, say why in the commit. */
-const RECORDED_KB = { job: 102, run: 454 };
+/** Measured on Node 26. If you raise one, say why in the commit. */
+const RECORDED_KB = { job: 64, run: 261 };
 const SPARE = 0.08;
 
 test("a job and a run allocate no more than is recorded", async () => {

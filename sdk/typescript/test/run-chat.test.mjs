@@ -150,7 +150,7 @@ test.each([
   [undefined, "The tool has failed."],
   [{ sendReasoning: false }, "The tool has failed."],
   [{ onError: () => "Oops." }, "Oops."],
-  [{ redactToolErrors: false }, "out of stock"],
+  [{ redactToolErrors: false }, "Error: out of stock"],
 ])(
   "with the option ui %o, the page gets %j for a tool's error, and the log the error",
   async (ui, errorText) => {

@@ -2,7 +2,7 @@ import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { SmallMap } from "../src/small-map.js";
 
-test("a SmallMap has the entries and the order of a Map after any changes", () => {
+test("a SmallMap has the entries and the order of a Map after any changes", async () => {
   const keys = [0, "", "a", {}];
   const change = fc.tuple(
     fc.constantFrom("set", "set", "delete", "delete", "clear"),
@@ -24,5 +24,5 @@ test("a SmallMap has the entries and the order of a Map after any changes", () =
       expect(small.firstKey).toBe([...plain.keys()][0]);
     }
   });
-  fc.assert(property, { seed: 1 });
+  await fc.assert(property, { seed: 1 });
 });

@@ -68,10 +68,15 @@ export async function collect(
       if (kind === "text") unsent = await emitWhole(unsent + delta, emit);
     } else if (type === "stream-start" || type === "finish") Object.assign(reply, fields);
     else if (type === "response-metadata") reply.response = { ...reply.response, ...defined(fields) };
-    else if (!type.startsWith("tool-input-") && !fields.preliminary) reply.content.push({ type, ...fields });
+    else if (!isOnlyInStreams({ type, ...fields })) reply.content.push({ type, ...fields });
   }
   if (!reply.finishReason) throw new BrokenReply("the model's stream has ended before its reply");
   return reply;
+}
+
+/** Reports whether `doGenerate` would leave this part out of the same reply. */
+function isOnlyInStreams({ type, kind, preliminary }: Part): boolean {
+  return type.startsWith("tool-input-") || !!preliminary || kind === "anthropic.message_start";
 }
 
 /** Some clients finish a stream that has merely ended, with a reason of their own and none of the provider. */

@@ -7,7 +7,8 @@ let isOutOfOrder = false;
 function decide(prompt) {
   const { role, content } = prompt.at(-1);
   const { text, output } = content[0];
-  if (role === "tool") return { text: output.type === "text" ? output.value : `Sorry. ${output.value}` };
+  if (role === "tool")
+    return { text: output.type === "text" ? output.value : `Sorry. ${output.value.replace(/^Error: /, "")}` };
   if (text === "error") {
     isOutOfOrder = !isOutOfOrder; // so that Retry succeeds
     if (isOutOfOrder) throw new Error("the model is out of order");

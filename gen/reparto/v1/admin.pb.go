@@ -2232,16 +2232,15 @@ func (x *ListPoolProblemsResponse) GetCoverage() *Coverage {
 type PoolProblem struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// One of these; later versions may add others:
-	//
-	//	"overloaded": calls start too late for their callers.
-	//	"too_many_slots": calls wait inside their workers until their callers have left.
-	//	"max_wait": calls reach the function's `max_wait`.
-	//	"function_failing": tasks keep failing, and no worker succeeds.
-	//	"worker_failing": see Worker.failing_functions.
-	//	"unserved": calls are lost because the function is paused, or has no worker.
-	//	"timeouts": over a fifth of the calls time out, and no other kind explains that.
-	//	"refusing": a limit or a full queue refuses most calls.
-	//	"denied": the HTTP servers of the function answer every request with 401 or 403.
+	//   "overloaded": calls start too late for their callers.
+	//   "too_many_slots": calls wait inside their workers until their callers have left.
+	//   "max_wait": calls reach the function's `max_wait`.
+	//   "function_failing": tasks keep failing, and no worker succeeds.
+	//   "worker_failing": see Worker.failing_functions.
+	//   "unserved": calls are lost because the function is paused, or has no worker.
+	//   "timeouts": over a fifth of the calls time out, and no other kind explains that.
+	//   "refusing": a limit or a full queue refuses most calls.
+	//   "denied": the HTTP servers of the function answer every request with 401 or 403.
 	Kind     string `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
 	Function string `protobuf:"bytes,2,opt,name=function,proto3" json:"function,omitempty"`
 	// For "worker_failing" that worker, and for "too_many_slots" one of them.

@@ -932,16 +932,16 @@ var file_reparto_v1_payload_proto_extTypes = []protoimpl.ExtensionInfo{
 var (
 	// What a principal needs for a call, if the balancer runs with --auth:
 	//
-	//	anybody         nothing; the call may check a right for its function
-	//	submit          `submit` for some function
-	//	read            that, or `observe`
-	//	manage          `submit` for some function, or `admin`
-	//	work            `work` for some function
-	//	adapt           `submit` or `work` for some function, and no end users
-	//	schedule        to change schedules
-	//	read_schedules  to read schedules
-	//	observe         `observe`
-	//	administer      `admin`
+	//   anybody         nothing; the call may check a right for its function
+	//   submit          `submit` for some function
+	//   read            that, or `observe`
+	//   manage          `submit` for some function, or `admin`
+	//   work            `work` for some function
+	//   adapt           `submit` or `work` for some function, and no end users
+	//   schedule        to change schedules
+	//   read_schedules  to read schedules
+	//   observe         `observe`
+	//   administer      `admin`
 	//
 	// docs/reference/rights.md says what each right allows.
 	//

@@ -104,10 +104,10 @@ type TaskServiceClient interface {
 	Submit(ctx context.Context, in *SubmitRequest, opts ...grpc.CallOption) (*SubmitResponse, error)
 	// StreamCall submits one task, and streams what its handler emits. Nothing is stored.
 	//
-	//  1. Responses with `pieces` come as the handler emits them: each piece once, and in order.
-	//     After 15 s without a response, an empty one shows that the connection works.
-	//  2. The last response has `outcome`, and the stream ends with OK. The answer is whole only
-	//     if that outcome came and has no `failure`. A gRPC error means what it means for Submit.
+	// 1. Responses with `pieces` come as the handler emits them: each piece once, and in order.
+	//    After 15 s without a response, an empty one shows that the connection works.
+	// 2. The last response has `outcome`, and the stream ends with OK. The answer is whole only
+	//    if that outcome came and has no `failure`. A gRPC error means what it means for Submit.
 	//
 	// Until the first piece, the task is retried like any other. After it, the task never starts
 	// again: a failure is its outcome, and so is WORKER_LOST. If pieces are missing, the stream
@@ -127,15 +127,15 @@ type TaskServiceClient interface {
 	StreamCall(ctx context.Context, in *SubmitRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[StreamCallResponse], error)
 	// SubmitStream submits tasks and returns their outcomes, with many in flight.
 	//
-	//  1. The balancer sends the first response: `limits` and nothing else.
-	//  2. The client sends frames of tasks. It gives each task a `number` that no other
-	//     task in flight on this stream has.
-	//  3. The balancer sends frames of outcomes as they arrive, in any order, each with the
-	//     number of its task: exactly one outcome for each task.
-	//  4. The client may cancel a task by its number at any time. The outcome still comes:
-	//     CANCELLED, or the verdict if that was faster.
-	//  5. The client closes its side when it has no more tasks. The balancer ends the call
-	//     with OK after the last outcome.
+	// 1. The balancer sends the first response: `limits` and nothing else.
+	// 2. The client sends frames of tasks. It gives each task a `number` that no other
+	//    task in flight on this stream has.
+	// 3. The balancer sends frames of outcomes as they arrive, in any order, each with the
+	//    number of its task: exactly one outcome for each task.
+	// 4. The client may cancel a task by its number at any time. The outcome still comes:
+	//    CANCELLED, or the verdict if that was faster.
+	// 5. The client closes its side when it has no more tasks. The balancer ends the call
+	//    with OK after the last outcome.
 	//
 	// A refused task gets an outcome with `error`; the stream continues. A stream that
 	// breaks cancels the tasks that it has in flight. The balancer stops reading from a
@@ -159,10 +159,10 @@ type TaskServiceClient interface {
 	// EnqueueStream is Enqueue for a client that sends one batch after another. It saves the
 	// cost of a call for each batch.
 	//
-	//  1. The first response has no results. It confirms that the stream is open.
-	//  2. Each request gets one response, when its tasks are on disk. The balancer handles one
-	//     request of a stream at a time.
-	//  3. The client closes its side. The balancer ends the call with OK after the last response.
+	// 1. The first response has no results. It confirms that the stream is open.
+	// 2. Each request gets one response, when its tasks are on disk. The balancer handles one
+	//    request of a stream at a time.
+	// 3. The client closes its side. The balancer ends the call with OK after the last response.
 	//
 	// An error that would fail a call of Enqueue ends the stream. So does a client that does not
 	// read (ABORTED · SEND_BLOCKED). A balancer that is stopping answers its current request and
@@ -247,15 +247,15 @@ type TaskServiceClient interface {
 	RunTask(ctx context.Context, in *RunTaskRequest, opts ...grpc.CallOption) (*RunTaskResponse, error)
 	// WatchTasks reports the changes of enqueued tasks as they happen.
 	//
-	//  1. The first response has no task. It confirms that the stream is open.
-	//  2. Then come the current states of the tasks: with `task_ids`, of all of them; with
-	//     `all` and `after_seq`, of those that have no outcome and those that finished since.
-	//     A task that does not exist comes with its task_id and no state.
-	//  3. Then each change comes as it happens. A task that changes faster than the client
-	//     reads comes once, in its latest state. Its outcome always comes.
-	//  4. After at most 15 s without a change, a response without a task shows that the
-	//     connection works.
-	//  5. With `task_ids`, the stream ends with OK when all of them have their outcomes.
+	// 1. The first response has no task. It confirms that the stream is open.
+	// 2. Then come the current states of the tasks: with `task_ids`, of all of them; with
+	//    `all` and `after_seq`, of those that have no outcome and those that finished since.
+	//    A task that does not exist comes with its task_id and no state.
+	// 3. Then each change comes as it happens. A task that changes faster than the client
+	//    reads comes once, in its latest state. Its outcome always comes.
+	// 4. After at most 15 s without a change, a response without a task shows that the
+	//    connection works.
+	// 5. With `task_ids`, the stream ends with OK when all of them have their outcomes.
 	//
 	// After a broken connection, call again with `after_seq`: no outcome is missed, not even
 	// after a restart of the balancer. A state may come twice. If several balancers share a
@@ -270,11 +270,11 @@ type TaskServiceClient interface {
 	// ReadOutput streams the data, log lines and progress that the handlers of an enqueued task
 	// have sent. It works at any balancer of a shared store.
 	//
-	//  1. The first response has no items. It confirms that the stream is open.
-	//  2. Then come the items that are kept, in order. A task keeps its newest 1 MiB by default.
-	//  3. Without `follow`, the stream then ends with OK. With `follow`, items come as they
-	//     arrive, and an empty response after at most 15 s without any.
-	//  4. If the task has its outcome, the last response has `task`, and the stream ends with OK.
+	// 1. The first response has no items. It confirms that the stream is open.
+	// 2. Then come the items that are kept, in order. A task keeps its newest 1 MiB by default.
+	// 3. Without `follow`, the stream then ends with OK. With `follow`, items come as they
+	//    arrive, and an empty response after at most 15 s without any.
+	// 4. If the task has its outcome, the last response has `task`, and the stream ends with OK.
 	//
 	// After a broken connection, call again with `after`: no item comes twice, and `skipped`
 	// reports any that are missing. The stream of a client that does not read is ended with
@@ -624,10 +624,10 @@ type TaskServiceServer interface {
 	Submit(context.Context, *SubmitRequest) (*SubmitResponse, error)
 	// StreamCall submits one task, and streams what its handler emits. Nothing is stored.
 	//
-	//  1. Responses with `pieces` come as the handler emits them: each piece once, and in order.
-	//     After 15 s without a response, an empty one shows that the connection works.
-	//  2. The last response has `outcome`, and the stream ends with OK. The answer is whole only
-	//     if that outcome came and has no `failure`. A gRPC error means what it means for Submit.
+	// 1. Responses with `pieces` come as the handler emits them: each piece once, and in order.
+	//    After 15 s without a response, an empty one shows that the connection works.
+	// 2. The last response has `outcome`, and the stream ends with OK. The answer is whole only
+	//    if that outcome came and has no `failure`. A gRPC error means what it means for Submit.
 	//
 	// Until the first piece, the task is retried like any other. After it, the task never starts
 	// again: a failure is its outcome, and so is WORKER_LOST. If pieces are missing, the stream
@@ -647,15 +647,15 @@ type TaskServiceServer interface {
 	StreamCall(*SubmitRequest, grpc.ServerStreamingServer[StreamCallResponse]) error
 	// SubmitStream submits tasks and returns their outcomes, with many in flight.
 	//
-	//  1. The balancer sends the first response: `limits` and nothing else.
-	//  2. The client sends frames of tasks. It gives each task a `number` that no other
-	//     task in flight on this stream has.
-	//  3. The balancer sends frames of outcomes as they arrive, in any order, each with the
-	//     number of its task: exactly one outcome for each task.
-	//  4. The client may cancel a task by its number at any time. The outcome still comes:
-	//     CANCELLED, or the verdict if that was faster.
-	//  5. The client closes its side when it has no more tasks. The balancer ends the call
-	//     with OK after the last outcome.
+	// 1. The balancer sends the first response: `limits` and nothing else.
+	// 2. The client sends frames of tasks. It gives each task a `number` that no other
+	//    task in flight on this stream has.
+	// 3. The balancer sends frames of outcomes as they arrive, in any order, each with the
+	//    number of its task: exactly one outcome for each task.
+	// 4. The client may cancel a task by its number at any time. The outcome still comes:
+	//    CANCELLED, or the verdict if that was faster.
+	// 5. The client closes its side when it has no more tasks. The balancer ends the call
+	//    with OK after the last outcome.
 	//
 	// A refused task gets an outcome with `error`; the stream continues. A stream that
 	// breaks cancels the tasks that it has in flight. The balancer stops reading from a
@@ -679,10 +679,10 @@ type TaskServiceServer interface {
 	// EnqueueStream is Enqueue for a client that sends one batch after another. It saves the
 	// cost of a call for each batch.
 	//
-	//  1. The first response has no results. It confirms that the stream is open.
-	//  2. Each request gets one response, when its tasks are on disk. The balancer handles one
-	//     request of a stream at a time.
-	//  3. The client closes its side. The balancer ends the call with OK after the last response.
+	// 1. The first response has no results. It confirms that the stream is open.
+	// 2. Each request gets one response, when its tasks are on disk. The balancer handles one
+	//    request of a stream at a time.
+	// 3. The client closes its side. The balancer ends the call with OK after the last response.
 	//
 	// An error that would fail a call of Enqueue ends the stream. So does a client that does not
 	// read (ABORTED · SEND_BLOCKED). A balancer that is stopping answers its current request and
@@ -767,15 +767,15 @@ type TaskServiceServer interface {
 	RunTask(context.Context, *RunTaskRequest) (*RunTaskResponse, error)
 	// WatchTasks reports the changes of enqueued tasks as they happen.
 	//
-	//  1. The first response has no task. It confirms that the stream is open.
-	//  2. Then come the current states of the tasks: with `task_ids`, of all of them; with
-	//     `all` and `after_seq`, of those that have no outcome and those that finished since.
-	//     A task that does not exist comes with its task_id and no state.
-	//  3. Then each change comes as it happens. A task that changes faster than the client
-	//     reads comes once, in its latest state. Its outcome always comes.
-	//  4. After at most 15 s without a change, a response without a task shows that the
-	//     connection works.
-	//  5. With `task_ids`, the stream ends with OK when all of them have their outcomes.
+	// 1. The first response has no task. It confirms that the stream is open.
+	// 2. Then come the current states of the tasks: with `task_ids`, of all of them; with
+	//    `all` and `after_seq`, of those that have no outcome and those that finished since.
+	//    A task that does not exist comes with its task_id and no state.
+	// 3. Then each change comes as it happens. A task that changes faster than the client
+	//    reads comes once, in its latest state. Its outcome always comes.
+	// 4. After at most 15 s without a change, a response without a task shows that the
+	//    connection works.
+	// 5. With `task_ids`, the stream ends with OK when all of them have their outcomes.
 	//
 	// After a broken connection, call again with `after_seq`: no outcome is missed, not even
 	// after a restart of the balancer. A state may come twice. If several balancers share a
@@ -790,11 +790,11 @@ type TaskServiceServer interface {
 	// ReadOutput streams the data, log lines and progress that the handlers of an enqueued task
 	// have sent. It works at any balancer of a shared store.
 	//
-	//  1. The first response has no items. It confirms that the stream is open.
-	//  2. Then come the items that are kept, in order. A task keeps its newest 1 MiB by default.
-	//  3. Without `follow`, the stream then ends with OK. With `follow`, items come as they
-	//     arrive, and an empty response after at most 15 s without any.
-	//  4. If the task has its outcome, the last response has `task`, and the stream ends with OK.
+	// 1. The first response has no items. It confirms that the stream is open.
+	// 2. Then come the items that are kept, in order. A task keeps its newest 1 MiB by default.
+	// 3. Without `follow`, the stream then ends with OK. With `follow`, items come as they
+	//    arrive, and an empty response after at most 15 s without any.
+	// 4. If the task has its outcome, the last response has `task`, and the stream ends with OK.
 	//
 	// After a broken connection, call again with `after`: no item comes twice, and `skipped`
 	// reports any that are missing. The stream of a client that does not read is ended with

@@ -32,7 +32,7 @@ linters:
     exhaustive:
       # A switch lists every value, or says with a default what the others do.
       default-signifies-exhaustive: true
-      ignore-enum-types: '^(google\.golang\.org/|log/slog\.|reflect\.|time\.|go/)' # those of libraries
+      ignore-types: '^(google\.golang\.org/|log/slog\.|reflect\.|time\.|go/)' # those of libraries
     nolintlint:
       require-explanation: true
       require-specific: true

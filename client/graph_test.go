@@ -112,8 +112,8 @@ func TestGraph_Invalid_StoresNothing(t *testing.T) {
 			t.Errorf("call %d: %s", i, why)
 		}
 	}
-	for info := range c.List(t.Context(), client.Filter{}) {
-		t.Errorf("stored: %+v", info)
+	for info, err := range c.List(t.Context(), client.Filter{}) {
+		t.Errorf("stored: %+v, %v", info, err)
 	}
 }
 

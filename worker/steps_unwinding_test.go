@@ -195,9 +195,9 @@ func TestStep_LoopHasLostARace_LosesItAfterARetry(t *testing.T) {
 				go func() { paid <- pollTwice(racing, s) }()
 				go func() { late <- s.slowStep(racing, "limit", time.Second) }()
 				select {
-				case <-paid:
+				case <-paid: //nolint:errcheck // the handler only asks which step ends first
 					return s.step(ctx, "ship")
-				case <-late:
+				case <-late: //nolint:errcheck // likewise
 				}
 				if cancels {
 					cancel()

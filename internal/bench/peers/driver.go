@@ -12,7 +12,7 @@ type driver []string
 var self = driver{"/proc/self/exe"}
 
 func node(file string) driver {
-	return driver{condaProgram("node"), "--no-deprecation", cached("drivers", file)}
+	return driver{"node", "--no-deprecation", cached("drivers", file)}
 }
 
 // python uses Debian's interpreter, since another one lacks Debian's packages.

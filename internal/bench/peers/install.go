@@ -13,8 +13,7 @@ import (
 // The versions of conda-forge's packages. drivers/package.json pins the rest.
 const (
 	temporalCLI = "1.7.0"
-	nodeJS      = "26" // Restate's SDK fails on 20
-	condaPrefix = "temporal-" + temporalCLI + "-node-" + nodeJS
+	condaPrefix = "temporal-" + temporalCLI
 )
 
 // cached returns a path in the directory for the programs that the benchmark installs.
@@ -93,7 +92,7 @@ func prepare(ctx context.Context, withDebian bool) error {
 		commands = append(commands, []string{"npm", "ci", "--prefix", typeScriptSDK(), "--no-audit", "--no-fund"})
 	}
 	if !installed(condaProgram("temporal")) {
-		commands = append(commands, []string{"micromamba", "create", "-y", "-p", cached(condaPrefix), "-c", "conda-forge", "temporalio-cli=" + temporalCLI, "nodejs=" + nodeJS})
+		commands = append(commands, []string{"micromamba", "create", "-y", "-p", cached(condaPrefix), "-c", "conda-forge", "temporalio-cli=" + temporalCLI})
 	}
 	if !installed(modernPython()) {
 		commands = append(commands, installModernPython())

@@ -51,7 +51,7 @@ func versions() []string {
 	var list []string
 	number := regexp.MustCompile(`\d+(\.\d+)+`)
 	for _, v := range [][2]string{
-		{"Go", runtime.Version()}, {"Node", output(condaProgram("node"), "--version")}, {"Python", debian("python3")},
+		{"Go", runtime.Version()}, {"Node", output("node", "--version")}, {"Python", debian("python3")},
 		{"grpcio", debian("python3-grpcio")}, {"PostgreSQL", output("psql", "--version")}, {"Redis", debian("redis-server")},
 		{"NATS", module(natsModule)}, {"gearmand", debian("gearman-job-server")}, {"River", module("github.com/riverqueue/river")},
 		{"BullMQ", npm("bullmq")}, {"Celery", debian("python3-celery")}, {"DBOS", npm("@dbos-inc/dbos-sdk")},

@@ -30,8 +30,11 @@ func TestServe_TCPConnection_KernelHoldsFewUnsentBytes(t *testing.T) {
 		t.Fatal(err)
 	}
 	h := serve(t, dispatch.Options{}, api.Options{})
-	reporting, served := reportingListener{l, make(chan *net.TCPConn, 1)}, make(chan error, 1)
-	go func() { served <- h.s.Serve(reporting) }()
+	reporting, served := reportingListener{l, make(chan *net.TCPConn, 1)}, make(chan struct{})
+	go func() {
+		defer close(served)
+		_ = h.s.Serve(reporting) // it fails when the test closes the listener
+	}()
 	defer func() {
 		_ = l.Close() // it only ends Serve
 		<-served

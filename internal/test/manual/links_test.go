@@ -174,7 +174,7 @@ func parse(source []byte) page {
 			visit(c)
 		}
 	}
-	visit(parser.New(parser.WithExtensions(extension.TableParser)).Parse(source))
+	visit(parser.New(parser.WithExtensions(extension.NewTableParser())).Parse(source))
 	return p
 }
 

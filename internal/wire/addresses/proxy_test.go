@@ -39,9 +39,10 @@ func TestServe_NameIsBehindAProxy_EachConnectionKeepsItsAddress(t *testing.T) {
 		return grpc.NewClient(target, append(only, grpc.WithTransportCredentials(insecure.NewCredentials()))...)
 	}
 	ctx, stop := context.WithCancel(t.Context())
-	ended := make(chan error)
+	ended := make(chan struct{})
 	go func() {
-		ended <- name.Serve(ctx, Options{Resolver: s, Run: s.run, Dial: dial, Log: slog.New(slog.DiscardHandler)})
+		defer close(ended)
+		_ = name.Serve(ctx, Options{Resolver: s, Run: s.run, Dial: dial, Log: slog.New(slog.DiscardHandler)}) // until stop
 	}()
 	defer func() { stop(); <-ended }()
 	for range ips {

@@ -50,7 +50,7 @@ func partOf(t reflect.Type, name string) reflect.Type {
 	case reflect.Struct:
 		for _, field := range reflect.VisibleFields(t) {
 			tagged, _, _ := strings.Cut(field.Tag.Get("json"), ",")
-			if strings.EqualFold(cmp.Or(tagged, field.Name), name) {
+			if field.IsExported() && strings.EqualFold(cmp.Or(tagged, field.Name), name) {
 				return field.Type
 			}
 		}

@@ -13,6 +13,7 @@ func TestMisfit_WrongValue_NamesTheFieldAndQuotesNothing(t *testing.T) {
 		Lines  []*line
 		ByMail map[string]line
 		ByID   map[int]int
+		Extras *map[string]int
 		Photo  []byte
 		Paid   bool `json:",string"`
 	}
@@ -21,6 +22,7 @@ func TestMisfit_WrongValue_NamesTheFieldAndQuotesNothing(t *testing.T) {
 		`{"lines":[{"n":1.5}]}`:          "number into Go struct field order.lines.0.n of type int",
 		`{"ByMail":{"secret":{"n":""}}}`: "string into Go struct field order.ByMail of type int",
 		`{"ByID":{"secret":1}}`:          "number into Go struct field order.ByID of type int",
+		`{"Extras":{"secret":""}}`:       "string into Go struct field order.Extras of type int",
 		`{"Photo":"secret!"}`:            "string into Go struct field order.Photo of type []uint8",
 		`{"Paid":"secret"}`:              "string into Go struct field order.Paid of type bool",
 	} {

@@ -136,7 +136,7 @@ func flagUsages(c *cobra.Command) string {
 	var more []*pflag.Flag
 	c.LocalFlags().VisitAll(func(f *pflag.Flag) {
 		if i, common := groupOf(c, f.Name); common {
-			groups[i].AddFlag(f)
+			groups[i].AddFlag(plainSwitch(f))
 		} else {
 			more = append(more, f)
 		}
@@ -144,7 +144,7 @@ func flagUsages(c *cobra.Command) string {
 	if !short {
 		for _, f := range more {
 			i, _ := groupOf(c, f.Name)
-			groups[i].AddFlag(f)
+			groups[i].AddFlag(plainSwitch(f))
 		}
 	}
 	var b strings.Builder
@@ -162,6 +162,16 @@ func flagUsages(c *cobra.Command) string {
 		b.WriteString("These are the most common flags; --help-all shows all.\n")
 	}
 	return strings.TrimRight(b.String(), "\n")
+}
+
+// plainSwitch returns a flag for the help. If it is a switch, pflag will not add "[=true|false]" to its name.
+func plainSwitch(f *pflag.Flag) *pflag.Flag {
+	if f.Value.Type() != "bool" {
+		return f
+	}
+	plain := *f
+	plain.Value = struct{ pflag.Value }{f.Value} // without the method IsBoolFlag
+	return &plain
 }
 
 // groupOf returns the index of a flag's group, 0 for the command's own flags, and whether

@@ -33,7 +33,7 @@ func BenchmarkPlainSteps(b *testing.B) {
 
 // One more allocation in each step is too much. The number includes those of the fake.
 func TestStep_WithoutFailuresOrOverlaps_AllocatesNoMore(t *testing.T) {
-	const recorded, spare = 224, 5
+	const recorded, spare = 216, 5
 	if got := testing.AllocsPerRun(20, func() { tenSteps(t) }); got > recorded+spare {
 		t.Errorf("ten steps make %v allocations, and %d are recorded: keep new bookkeeping out of it", got, recorded)
 	}

@@ -181,7 +181,7 @@ func (l *ledger) apply(s *pb.Save) *pb.Saved {
 
 // checkNames refuses the name of a sleep for a step or a child. The SDK knows only the sleeps that are over.
 func (l *ledger) checkNames(s *pb.Save) *pb.Error {
-	var names []string
+	names := make([]string, 0, 1) // on the stack, for the usual single name
 	for _, step := range s.GetSteps() {
 		names = append(names, step.GetName())
 	}

@@ -276,7 +276,7 @@ worker: *settings`)
 			"envFrom":           len(c.EnvFrom) == 1,
 			"podAnnotations":    p.Annotations["prometheus.io/scrape"] == "false",
 			"volumes":           slices.ContainsFunc(p.Spec.Volumes, func(v corev1.Volume) bool { return v.Name == "extra" }),
-			"volumeMounts":      slices.Contains(c.VolumeMounts, corev1.VolumeMount{Name: "extra", MountPath: "/extra"}),
+			"volumeMounts":      hasMount(c, corev1.VolumeMount{Name: "extra", MountPath: "/extra"}),
 			"sidecars":          *sidecar.RestartPolicy == "Always" && !*rights.AllowPrivilegeEscalation && !*rights.ReadOnlyRootFilesystem,
 			"podLabels":         p.Labels["team"] == "shop",
 			"nodeSelector":      p.Spec.NodeSelector["pool"] == "jobs",
@@ -305,7 +305,7 @@ func TestHelm_CASecret_IsWhereTheBalancerLooks(t *testing.T) {
 	pod := render(t, "balancer: {store: postgres, secret: config, caSecret: database}").balancers.Spec.Template.Spec
 	dir, file := filepath.Split(variable(pod, "PGSSLROOTCERT"))
 	for _, v := range pod.Volumes {
-		mounted := slices.Contains(pod.Containers[0].VolumeMounts, corev1.VolumeMount{Name: v.Name, MountPath: filepath.Clean(dir), ReadOnly: true})
+		mounted := hasMount(pod.Containers[0], corev1.VolumeMount{Name: v.Name, MountPath: filepath.Clean(dir), ReadOnly: true})
 		if mounted && v.Secret.SecretName == "database" && v.Secret.Items[0].Path == file {
 			return
 		}
@@ -340,4 +340,8 @@ func TestHelm_Outbox_BecomesTheFlagOrIsRefused(t *testing.T) {
 			t.Errorf("%s: got %v, %s; want %s", values, err, out, want)
 		}
 	}
+}
+
+func hasMount(c corev1.Container, want corev1.VolumeMount) bool {
+	return slices.ContainsFunc(c.VolumeMounts, func(m corev1.VolumeMount) bool { return reflect.DeepEqual(m, want) })
 }

@@ -92,7 +92,9 @@ func prepare(ctx context.Context, withDebian bool) error {
 		commands = append(commands, []string{"npm", "ci", "--prefix", typeScriptSDK(), "--no-audit", "--no-fund"})
 	}
 	if !installed(condaProgram("temporal")) {
-		commands = append(commands, []string{"micromamba", "create", "-y", "-p", cached(condaPrefix), "-c", "conda-forge", "temporalio-cli=" + temporalCLI})
+		commands = append(commands, []string{
+			"micromamba", "create", "-y", "-p", cached(condaPrefix), "-c", "conda-forge", "temporalio-cli=" + temporalCLI,
+		})
 	}
 	if !installed(modernPython()) {
 		commands = append(commands, installModernPython())

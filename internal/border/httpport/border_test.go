@@ -212,7 +212,8 @@ func TestRPCs_ConnectClient_WorksInEachProtocol(t *testing.T) {
 			}
 			short, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 			defer cancel()
-			if err := client.CallUnary(short, submit, &pb.SubmitRequest{Function: "hang"}, got); connect.CodeOf(err) != connect.CodeDeadlineExceeded {
+			hang := &pb.SubmitRequest{Function: "hang"}
+			if err := client.CallUnary(short, submit, hang, got); connect.CodeOf(err) != connect.CodeDeadlineExceeded {
 				t.Errorf("deadline: %v", err)
 			}
 			watch := connect.Spec{Procedure: pb.TaskService_WatchTasks_FullMethodName, StreamType: connect.StreamTypeServer}

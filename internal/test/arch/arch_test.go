@@ -39,8 +39,8 @@ var restrictions = []restriction{
 	{
 		in: []string{"internal/core/..."},
 		never: []string{
-			"context", "sync/...", "log/...", "net/...", "os/...", "io/...", "math/rand/...", "crypto/rand", "uuid", "runtime/...", "syscall", "unsafe",
-			"github.com/...", "golang.org/...", "go.opentelemetry.io/...",
+			"context", "sync/...", "log/...", "net/...", "os/...", "io/...", "math/rand/...", "crypto/rand", "uuid",
+			"runtime/...", "syscall", "unsafe", "github.com/...", "golang.org/...", "go.opentelemetry.io/...",
 		},
 		although: []string{"github.com/agnivade/levenshtein"}, // one pure function
 		why:      "the core uses no clock, lock, log, goroutine or I/O, so that every schedule can be replayed",

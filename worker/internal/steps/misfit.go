@@ -19,7 +19,8 @@ func Misfit[T any](err error) string {
 	if wrong, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
 		bare := json.UnmarshalTypeError{Type: wrong.Type}
 		bare.Value, _, _ = strings.Cut(wrong.Value, " ") // as in "number 1.5"
-		if bare.Field = declaredPath(reflect.TypeFor[T](), wrong.Field); bare.Field != "" {
+		bare.Field = declaredPath(reflect.TypeFor[T](), wrong.Field)
+		if bare.Field != "" {
 			bare.Struct = wrong.Struct
 		}
 		return bare.Error()

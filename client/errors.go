@@ -17,6 +17,7 @@ import (
 	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/wire/remedy"
+	"reparto/internal/wire/stopped"
 )
 
 // TaskError is the error of a task that failed: a worker reported the failure, or the
@@ -145,7 +146,10 @@ func errContext(ctx context.Context, id string) error {
 	if errors.Is(err, context.DeadlineExceeded) {
 		code = codes.DeadlineExceeded
 	}
-	return &Error{Code: code, Reason: string(reason.ContextEnded), Message: "no outcome before the context ended: " + err.Error(), TaskID: id, cause: err}
+	return stopped.Note(ctx, &Error{
+		Code: code, Reason: string(reason.ContextEnded), TaskID: id, cause: err,
+		Message: "no outcome before the context ended: " + err.Error(),
+	})
 }
 
 // fromFrame converts an error that the balancer sent in a frame.

@@ -8,6 +8,7 @@ import (
 	"google.golang.org/grpc/codes"
 
 	"reparto/gen/reason"
+	"reparto/internal/wire/stopped"
 )
 
 // Stream is a call whose answer comes piece by piece; see Client.Stream. Use it from one goroutine.
@@ -99,6 +100,7 @@ func (s *Stream) read(take func([]byte) bool) {
 		return
 	}
 	s.out, s.err = newStreamCall(c, &t, take).run(s.ctx)
+	s.err = stopped.Note(s.ctx, s.err) // the task expires at the deadline of the context
 }
 
 // checkStream rejects a task that can't stream.

@@ -19,6 +19,7 @@ import (
 	"reparto/internal/wire/convert"
 	"reparto/internal/wire/failover"
 	"reparto/internal/wire/loop"
+	"reparto/internal/wire/stopped"
 )
 
 // streamCall makes the gRPC calls of one Stream. Each Stream has a call of its own: on a shared one, a slow reader
@@ -71,7 +72,7 @@ func (k *streamCall) run(caller context.Context) (Outcome, error) {
 		if errors.Is(err, errStreamLeft) {
 			return Outcome{}, err
 		}
-		if hasEnded(ctx) {
+		if stopped.HasEnded(ctx) {
 			return Outcome{}, c.callError(caller, "", err)
 		}
 		if status.Code(err) == codes.Unavailable {
@@ -81,21 +82,13 @@ func (k *streamCall) run(caller context.Context) (Outcome, error) {
 			return Outcome{}, final
 		}
 		late := k.pause(ctx, pauses.NextBackOff(), err)
-		if hasEnded(ctx) {
+		if stopped.HasEnded(ctx) {
 			return Outcome{}, c.callError(caller, "", err)
 		}
 		if late != nil {
 			return Outcome{}, late
 		}
 	}
-}
-
-// hasEnded reports whether ctx has ended. gRPC may notice a deadline just before the timer of ctx fires.
-func hasEnded(ctx context.Context) bool {
-	if end, limited := ctx.Deadline(); limited && time.Until(end) <= 0 {
-		<-ctx.Done()
-	}
-	return ctx.Err() != nil
 }
 
 func submittedOutcome(o *pb.SubmitResponse) (Outcome, error) {

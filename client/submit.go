@@ -3,6 +3,8 @@ package client
 import (
 	"context"
 	"time"
+
+	"reparto/internal/wire/stopped"
 )
 
 // Submit submits a task and blocks until it has its outcome or ctx ends. If ctx ends,
@@ -39,7 +41,7 @@ func (c *Client) submit(ctx context.Context, k *call) (Outcome, error) {
 	end, err := c.admit(ctx, k)
 	if err != nil {
 		c.recycle(k)
-		return Outcome{}, err
+		return Outcome{}, stopped.Note(ctx, err)
 	}
 	select {
 	case <-k.done:
@@ -53,7 +55,7 @@ func (c *Client) submit(ctx context.Context, k *call) (Outcome, error) {
 	if k.sent { // else it may still be in pending
 		c.recycle(k)
 	}
-	return out, err
+	return out, stopped.Note(ctx, err) // the task expires at the deadline of ctx
 }
 
 // SubmitFunc submits a task and returns. It calls done exactly once, with what Submit
@@ -85,9 +87,17 @@ func (c *Client) submitFunc(ctx context.Context, t *Task, done func(Outcome, err
 	if c.opt.tracer != nil {
 		done = t.trace(ctx, &c.opt, done)
 	}
+	if stopped.IsObserved(ctx) {
+		done = notingStop(ctx, done)
+	}
 	if !c.admitFunc(ctx, t, deadline, done, next) {
 		done(Outcome{}, c.errClosed(t.ID))
 	}
+}
+
+// notingStop returns a done function that passes its error through stopped.Note.
+func notingStop(ctx context.Context, done func(Outcome, error)) func(Outcome, error) {
+	return func(o Outcome, err error) { done(o, stopped.Note(ctx, err)) }
 }
 
 // admitFunc admits a call of SubmitFunc, or settles it with the error that prevents this.

@@ -12,6 +12,7 @@ import (
 	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/blob/transfer"
+	"reparto/internal/wire/stopped"
 )
 
 // Input is the outcome of a task that the handler's task has waited for; see client.After.
@@ -113,7 +114,8 @@ func inputOf(transferer *transfer.Transferer, from *pb.Input) Input {
 		if from.GetResultDownload() == nil {
 			return io.NopCloser(bytes.NewReader(from.GetResult()))
 		}
-		return inputBody{transferer.Download(ctx, from.GetResultDownload()), from.GetTaskId()}
+		body := transferer.Download(ctx, from.GetResultDownload())
+		return inputBody{stopped.Reader(ctx, body), body, from.GetTaskId()}
 	}}
 	if f := from.GetFailure(); from.GetState() != pb.TaskState_TASK_STATE_SUCCEEDED {
 		in.Failure = &InputFailure{strings.TrimPrefix(from.GetState().String(), "TASK_STATE_"), f.GetReason(), f.GetMessage()}
@@ -136,12 +138,13 @@ func (in *Input) load(ctx context.Context, from *pb.Input) (err error) {
 
 // inputBody is a download whose errors ask for another attempt.
 type inputBody struct {
-	io.ReadCloser
+	io.Reader
+	io.Closer
 	id string
 }
 
 func (b inputBody) Read(p []byte) (int, error) {
-	n, err := b.ReadCloser.Read(p)
+	n, err := b.Reader.Read(p)
 	if err != nil && err != io.EOF { //nolint:errorlint // io.Reader promises this very value
 		err = transferFailed("input "+b.id, err)
 	}

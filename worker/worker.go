@@ -70,6 +70,8 @@ type Task struct {
 // reason. If the handler then returns an error, the task's failure has reason CANCELLED,
 // or ATTEMPT_TIMEOUT if only this attempt timed out; if it returns a result, the worker
 // still sends it, and the task succeeds. So a handler that stops early must return ctx.Err().
+// The result does not count if a step, Emit, a call of the client or another operation of this SDK has
+// given the handler the stop as an error.
 // A handler occupies its slot until it returns; the worker logs a warning
 // if that takes more than 5 s after the balancer has cancelled the attempt.
 //

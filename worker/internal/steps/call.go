@@ -62,7 +62,8 @@ type call struct {
 	open  bool
 	// saving means that it counts in Run.saving.
 	saving bool
-	// spoiled means that an unreadable value has made a call inside it fail, so that its own value must not be saved.
+	// spoiled means that an unreadable value or the end of the attempt has made an operation inside it fail, so that
+	// its own value must not be saved.
 	spoiled bool
 	// waits counts its own open wait and those inside it. With one, it does not run.
 	waits int
@@ -134,6 +135,7 @@ func (r *Run) do(ctx context.Context, c *call, done func() bool, work func() err
 	c.origin = originOfCaller()
 	replayed, saved, err := r.enter(ctx, c, done)
 	if err != nil {
+		r.NoteStop(ctx, err)
 		return err
 	}
 	finished := false
@@ -156,6 +158,7 @@ func (r *Run) do(ctx context.Context, c *call, done func() bool, work func() err
 	}
 	finished = true
 	r.receive(ctx, c, outcome{err: err, replay: earlier})
+	r.NoteStop(ctx, err)
 	if r.IsRehearsal() && r.host.Attempt.Err() != nil {
 		return context.Cause(r.host.Attempt)
 	}

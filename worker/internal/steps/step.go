@@ -1,11 +1,13 @@
 package steps
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
 
 	pb "reparto/gen/reparto/v1"
+	"reparto/internal/wire/stopped"
 	"reparto/worker/internal/standin"
 )
 
@@ -21,6 +23,7 @@ func (r *Run) Step(ctx context.Context, name string, o Options, f Function) ([]b
 			return value, err
 		}
 		if err := r.sleepAfter(ctx, name, t, err); err != nil {
+			r.NoteStop(ctx, err)
 			return nil, err
 		}
 		t = &try{options: &o, before: t, number: t.number + 1, lastError: standin.Text(err)}
@@ -89,6 +92,9 @@ func (r *Run) callFunction(ctx context.Context, c *call, f Function) (value []by
 		defer endLineage()
 		value, err = f(context.WithValue(limited, callKey{}, c))
 	})
+	if err != nil {
+		stopped.HasEnded(r.host.Attempt) // waits if the function has noticed the deadline first
+	}
 	isLate := late != nil && errors.Is(context.Cause(limited), late)
 	verdict := r.afterFunction(shielded, c, err)
 	if err == nil || errors.Is(verdict, ErrSuspended) || r.waits.over.Load() {
@@ -120,6 +126,9 @@ func (r *Run) afterFunction(ctx context.Context, c *call, err error) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	c.cancelled = ctx.Err() != nil
+	if c.spoiled && r.unreadable == nil {
+		return cmp.Or(err, context.Cause(r.host.Attempt))
+	}
 	if c.spoiled {
 		return ErrSuspended
 	}

@@ -35,8 +35,6 @@ def problems(backend: Configured) -> Iterator[checks.CheckMessage]:
         except (TypeError, ValueError, ImportError) as error:
             yield checks.Error(str(error), obj=where, id=id)
     # Projects that work get the messages below too, so they must pass --fail-level WARNING.
-    if warning := backend.config.warning():
-        yield checks.Info(warning, obj=where, id="reparto.W003")
     yield from _unserved(backend, where)
 
 

@@ -19,7 +19,7 @@ from .._client.outbox import outbox_signal
 from .._client.output_items import OutputItem
 from .._errors import RepartoError
 from .._time import Duration, seconds_left
-from . import _provisional
+from . import _commit, _provisional, _signals
 from ._call import Call
 from ._framework import SUCCESSFUL, Status, base, extra_result_fields, normalize_json
 
@@ -57,7 +57,9 @@ class TaskResult(base.TaskResult):
 
         Raises:
             TaskFailed, NoVerdict, TimeoutError: As in `Client.wait`.
+            RuntimeError: The task, or a signal for it, waits for the caller's transaction.
         """
+        _signals.refuse_wait(self.id)
         end = None if timeout is None else time.monotonic() + seconds_left("timeout", timeout)
         backend = self._arrived(end)
         backend._expect(self.id)
@@ -96,11 +98,15 @@ class TaskResult(base.TaskResult):
     def send(self, signal: str, value: Any = None, *, id: str = "") -> None:
         """Send the task a signal; see `Client.send`.
 
-        With an outbox, it is sent if the current transaction commits. Otherwise it is sent at once.
+        Like a task, it is sent when the current transaction commits if the backend has `outbox` or
+        `enqueue_on_commit`. Otherwise it is sent at once.
         """
-        if outbox := self.task.get_backend()._outbox:
+        backend = self.task.get_backend()
+        if outbox := backend._outbox:
             _provisional.refuse_in_outbox([self.id])
             outbox.execute(outbox_signal(self.id, signal, value, id=id))
+        elif backend._waits_for_commit and _commit.open_transactions():
+            _signals.send_on_commit(self, signal, value, id)
         else:
             self._arrived().client.send(self.id, signal, value, id=id)
 

@@ -139,6 +139,7 @@ def equip(
     for function in offers.current:
         worker._add(function, exclusive if attempts.is_exclusive(function) else handler)
     if backend.config.configure_worker:
+        worker.middleware(_transactions.watch_async)
         import_string(backend.config.configure_worker)(worker)
     earlier = [function for function in offers.earlier if function not in worker._handlers]
     for function in earlier:

@@ -100,7 +100,8 @@ def shop(project):
         """
         from reparto import Backoff
         INSTALLED_APPS += ["reparto.django"]
-        OPTIONS = {"defaults": {"backoff": Backoff(initial="1ms", multiplier=1)}}
+        CHOICES = {"namespace": "", "enqueue_on_commit": False}
+        OPTIONS = CHOICES | {"defaults": {"backoff": Backoff(initial="1ms", multiplier=1)}}
         ENTRY = {"BACKEND": "reparto.django.Backend", "QUEUES": ["default", "mail"]}
         TASKS = {"default": {**ENTRY, "OPTIONS": OPTIONS}}
         """,

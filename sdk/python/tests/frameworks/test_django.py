@@ -166,7 +166,7 @@ def test_check_reports_wrong_settings(shop):
         "settings.py", "INSTALLED_APPS.remove('reparto.django')\nimport django.tasks.checks"
     )
     for n, (options, _) in enumerate(MISTAKES):
-        shop.append("settings.py", f"TASKS['{n}'] = dict(ENTRY, OPTIONS={options})")
+        shop.append("settings.py", f"TASKS['{n}'] = dict(ENTRY, OPTIONS=CHOICES | {options})")
     report = shop.run("manage.py", "check", status=1)
     for n, (_, expected) in enumerate(MISTAKES):
         assert re.search(rf"TASKS\['{n}'\]: \(reparto.{expected}", report), report

@@ -135,10 +135,10 @@ def test_check_says_why_no_worker_would_serve_a_task(shop):
     assert ported("InvalidTask: workers can't find the task 'invoice'") in shop.run(
         *enqueue, status=1
     )
-    shop.append("settings.py", "TASKS['default']['QUEUES'] = []\nOPTIONS['prefix'] = 'red'")
+    shop.append("settings.py", "TASKS['default']['QUEUES'] = []")
     shop.append("shop/tasks/bills.py", "import only_for_workers")
     report = shop.run("manage.py", "check", "--fail-level", "WARNING")
-    for expected in "W003.*namespace", "W004.*QUEUES", "W005.*only_for_workers":
+    for expected in "W004.*QUEUES", "W005.*only_for_workers":
         assert re.search(expected, report), report
     twice = INVOICE.format("name='invoice'") + "from shop.billing import invoice as other"
     (shop.root / "shop/tasks/bills.py").write_text(twice)
@@ -174,12 +174,12 @@ call_command("reparto_worker", processes=1, skip_checks=False)
 def test_task_sees_what_the_command_has_loaded(shop, sync, command, expected):
     shop.append("shop/tasks/probe.py", SEEN)
     shop.append("urls.py", "urlpatterns = []")
-    shop.append("settings.py", "ROOT_URLCONF = 'urls'\nOPTIONS['prefix'] = 'red'")
+    shop.append("settings.py", "ROOT_URLCONF = 'urls'\nTASKS['default']['QUEUES'] = []")
     manage = shop.root / "manage.py"
     manage.write_text("import builtins\nbuiltins.patched = True\n" + manage.read_text())
     shop.start(*command)
     assert sync.run("shop.tasks.probe.seen", returns=list[bool]) == expected
-    assert shop.log().count("W003") == shop.log().count("WARNING reparto: the prefix 'red'") == 1
+    assert shop.log().count("W004") == 1
 
 
 OPENS_PORT = """

@@ -12,7 +12,7 @@ import threading
 
 from asgiref.sync import async_to_sync, sync_to_async
 from django.db import transaction
-from reparto import current_context
+from reparto import Context, current_context
 from reparto.django import task
 
 @task
@@ -67,6 +67,40 @@ async def beside():
         return await step
 
     return sum(await asyncio.gather(ctx.step("book", sync_to_async(book)), other()))
+
+def configure(worker):
+    @worker.job("job", max_attempts=1)
+    async def job(ctx: Context, way: str) -> int:
+        async def book():
+            return await ctx.step("book", lambda: 1)
+
+        if way == "inside":
+            return await ctx.step("book", sync_to_async(transaction.atomic(lambda: 1)))
+        if way == "without":
+            return await sync_to_async(lambda: async_to_sync(book)())()
+        call = async_to_sync(book) if way == "around" else lambda: ctx.sync.step("book", lambda: 1)
+        return await sync_to_async(transaction.atomic(lambda: call()))()
+
+    is_open, may_commit = threading.Event(), threading.Event()
+
+    @worker.job("holder")
+    async def holder() -> None:
+        await sync_to_async(transaction.atomic(lambda: (is_open.set(), may_commit.wait())))()
+
+    @worker.job("neighbour")
+    async def neighbour(ctx: Context) -> None:
+        await asyncio.to_thread(is_open.wait)
+        await ctx.step("book", lambda: 1)
+        may_commit.set()
+"""
+
+JOBS_IN_A_TEST = """
+from django.db import transaction
+from django.tasks import default_task_backend as backend
+with transaction.atomic():
+    ids = [backend.client.enqueue("job", way) for way in ("inside", "without", "around", "direct")]
+    backend.drain()
+    print(*(backend.client.get(id).state.name for id in ids))
 """
 
 IN_A_TEST = """
@@ -103,3 +137,20 @@ def test_only_a_save_inside_an_open_transaction_is_refused(shop, sync):
 def test_transaction_of_a_test_does_not_count(shop):
     shop.append("settings.py", "TASKS['default']['BACKEND'] = 'reparto.django.testing.Backend'")
     assert "False True True" in shop.shell(IN_A_TEST).splitlines()
+
+
+def test_async_job_saves_nothing_inside_a_transaction(shop, sync):
+    shop.append("settings.py", "OPTIONS['configure_worker'] = 'shop.tasks.jobs.configure'")
+    shop.start(*WORKER)
+    assert (sync.run("job", "inside"), sync.run("job", "without")) == (b"1", b"1")
+    for way in "around", "direct":
+        with pytest.raises(TaskFailed, match="open the transaction inside a step"):
+            sync.run("job", way)
+    # The step of one job neither fails nor waits for the transaction of another.
+    sync.wait_many([sync.enqueue("holder"), sync.enqueue("neighbour")])
+
+
+def test_transaction_of_a_test_does_not_count_for_an_async_job(shop):
+    shop.append("settings.py", "OPTIONS['configure_worker'] = 'shop.tasks.jobs.configure'")
+    shop.append("settings.py", "TASKS['default']['BACKEND'] = 'reparto.django.testing.Backend'")
+    assert "SUCCEEDED SUCCEEDED FAILED FAILED" in shop.shell(JOBS_IN_A_TEST).splitlines()

@@ -63,8 +63,6 @@ class Command(BaseCommand):
             raise SystemExit(_reload.supervise(_reload.directories(["__main__"])))
         _configure_logging(options["verbosity"])
         _functions.discover(backend.config)  # an error in the project's code keeps its traceback
-        if warning := backend.config.warning():
-            logging.getLogger("reparto").warning("%s", warning)
         start = self._start(backend, options)
         _worker.warn_of_overrides(backend.config, start.flags)
         start.pass_on()

@@ -1,7 +1,8 @@
-// `JSON.stringify` and `JSON.parse` change some values silently. Here that is an error, or a warning.
+// `JSON.stringify` changes some values silently. Here that is an error, or a warning.
 
 import { quote } from "./check.js";
 import { handlerScope, warnOnce } from "./doubts.js";
+import { stringifyJson } from "./large-integers.js";
 import type { Logger } from "./log.js";
 
 /** At this depth the check asks `JSON.stringify` whether the value is circular. */
@@ -9,9 +10,10 @@ const SUSPECT_DEPTH = 64;
 
 /**
  * Formats a value as JSON, for a payload or a result. `undefined` becomes `null`, a value with `toJSON`
- * (such as a Date) becomes what that returns, and an instance of a class becomes its fields.
+ * (such as a Date) becomes what that returns, an instance of a class becomes its fields, and a bigint becomes an
+ * integer with all its digits.
  *
- * Throws a TypeError that names the place of a bigint, or of a Map or a Set that would arrive as `{}`. Outside of
+ * Throws a TypeError that names the place of a Map or a Set that would arrive as `{}`. Outside of
  * handlers it also throws for NaN, an invalid Date, and any other object of which nothing would arrive. For
  * everything else that JSON changes, such as an Error or a function, it warns once.
  *
@@ -33,7 +35,7 @@ export function jsonOf(what: "payload" | "result", value: unknown, logger?: Logg
   const refused = losses.find(({ refusedIn }) => refusedIn === "all" || refusedIn === what);
   if (refused) throw new TypeError(`invalid JSON at ${describe(refused)}`);
   for (const loss of losses) warnOnce(loss.kind, `a ${what} arrives changed at ${describe(loss)}`, logger);
-  return JSON.stringify(value) ?? "null";
+  return stringifyJson(value) ?? "null";
 }
 
 interface Loss {
@@ -56,7 +58,7 @@ function findLosses(original: unknown, key: string | number, depth: number, loss
     if (!known) losses.push(loss);
   }
   if (typeof value !== "object" || value === null || ArrayBuffer.isView(value)) return;
-  if (depth === SUSPECT_DEPTH) JSON.stringify(value);
+  if (depth === SUSPECT_DEPTH) stringifyJson(value);
   if (Array.isArray(value)) findInArray(value, depth + 1, losses);
   else findInObject(value, depth + 1, losses);
 }
@@ -70,8 +72,6 @@ function lossOf(value: unknown, key: string | number): Loss | undefined {
   switch (typeof value) {
     case "number":
       return Number.isFinite(value) ? undefined : lost(`${value}`, "pass null or a string", "payload");
-    case "bigint":
-      return lost("a bigint", "pass a string", "all");
     case "function":
     case "symbol":
       return lost(`a ${typeof value}`, "leave it out");
@@ -170,31 +170,4 @@ function traitsOf(prototype: object): Traits {
   };
   traits.set(prototype, found);
   return found;
-}
-
-/** Matches every number that may exceed a double, and little else. */
-const LARGE_NUMBER = /(?:^|[\s:,[-])\d{16}|\d[eE]\+?\d{3}/;
-
-/** Like `JSON.parse`, but warns once of an integer that is rounded, as another language may send. */
-export function parseJson(text: string): unknown {
-  const value = JSON.parse(text);
-  if (!LARGE_NUMBER.test(text)) return value;
-  let inString = false;
-  for (const [token] of text.matchAll(/\\.|"|-?\d[\d.eE+-]*/g)) {
-    if (token === '"') inString = !inString;
-    else if (!inString && !isExact(token)) {
-      const remedy = "if you use that field, have it sent as a string, or read text()";
-      warnOnce("rounded", `json() has rounded an integer that a JavaScript number can't hold: ${remedy}`);
-      break;
-    }
-  }
-  return value;
-}
-
-function isExact(literal: string): boolean {
-  const number = Number(literal);
-  if (!Number.isFinite(number)) return false;
-  if (Math.abs(number) <= Number.MAX_SAFE_INTEGER || /[.eE]/.test(literal)) return true;
-  // JSON.stringify writes a large double with its shortest digits, and fills up with zeros.
-  return String(number) === literal || BigInt(number) === BigInt(literal);
 }

@@ -192,6 +192,14 @@ describe.each([6, 7])("with the AI SDK %i", (version) => {
     expect(await answer()).toBe('{"amount":7} at 3|[7]|SOLD_OUT: none left');
   });
 
+  test("the model gets a child's large integer as a string", async () => {
+    const typed = defineFunction<object, bigint[]>("typed");
+    const tools = { typed: childTool(typed, ai.tool({ inputSchema })) };
+    const { c, answer } = await start({ model: calling(calls("typed")), tools });
+    c.task(typed, () => [1234567890123456789n]);
+    expect(await answer()).toBe('["1234567890123456789"]');
+  });
+
   test("a tool's Fail ends the task, and the model is not asked again", async () => {
     const script = vi.fn(() => [calls("stop")]);
     const tools = { stop: { inputSchema, execute: () => Promise.reject(new Fail("FRAUD")) } };

@@ -259,15 +259,15 @@ describe.each(["grpc", "http", "fake"] as const)("with the %s client", (kind) =>
   });
 
   test("a result that can't be encoded ends its job without a retry", async () => {
-    const big = defineJob<null, bigint>("big", { output: true, backoff: { initial: 1 } });
-    const tasks = await serve((worker) => worker.task(big, () => 7n));
+    const big = defineJob<null, Set<number>>("big", { output: true, backoff: { initial: 1 } });
+    const tasks = await serve((worker) => worker.task(big, () => new Set([7])));
     await expect(tasks.run(big, null, { id: "a" })).rejects.toThrow("can't encode the job's result");
     expect((await tasks.get("a")).attempts).toHaveLength(1);
   });
 
   test("what a job returns is dropped, even if JSON has no form for it", async () => {
     const tasks = await serve((worker) => {
-      worker.task(quick, () => 7n);
+      worker.task(quick, () => new Set([7]));
       worker.task("count", (task) => String(task.results(quick).length));
     });
     const result = await tasks.run(quick, "", { id: "a" });

@@ -14,7 +14,6 @@ const anything = fc.anything({
   key: fc.oneof(anyText, fc.constantFrom("__proto__", "constructor", "toJSON")),
   maxDepth: 2,
   maxKeys: 3,
-  withBigInt: true,
   withBoxedValues: true,
   withDate: true,
   withMap: true,
@@ -64,7 +63,7 @@ describe.each(["grpc", "http"] as const)("by %s", (port) => {
         if (!refusal) return void expect((await result).json()).toEqual(documented(sent));
         await result.then(
           (content) => expect(content.text()).toBe(JSON.stringify(sent)),
-          (error) => expect(error.message).toMatch(/no form for a (Map|Set|bigint)/),
+          (error) => expect(error.message).toMatch(/no form for a (Map|Set)/),
         );
       }),
     );
@@ -195,25 +194,6 @@ test("a payload may have what JSON leaves out, and that hides no refusal", () =>
   const value = { error: new Error("x"), list: [undefined], onDone: () => {}, bytes: Uint8Array.of(1) };
   expect(json(value)).toBe(JSON.stringify(value));
   expect(() => json({ ...value, last: NaN })).toThrow('"value.last"');
-});
-
-test("an integer of another language is read exactly, or with a warning", async () => {
-  async function warns(text: string) {
-    const warn = vi.fn();
-    const w = new Worker({ logger: { ...logger, warn } }).task("f", (task) =>
-      json([task.json(), task.json()]),
-    );
-    await new FakeClient().serve(w).submit("f", text);
-    return warn.mock.calls.length;
-  }
-  await fc.assert(
-    fc.asyncProperty(fc.bigInt({ min: -(2n ** 56n), max: 2n ** 56n }), async (n) => {
-      const exact = BigInt(Number(n)) === n || `${Number(n)}` === `${n}`;
-      expect(await warns(`{"\\"${n}": ${n}}`)).toBe(exact ? 0 : 1);
-    }),
-    { numRuns: 50 },
-  );
-  expect(await warns('[" 9007199254740993", 0.30000000000000004]')).toBe(0);
 });
 
 test("a failure keeps what wrapped errors say and ask for", async () => {

@@ -2,6 +2,7 @@
 
 import { decodeQuestion, removeReplaced } from "../chat/signals.js";
 import { json } from "../json.js";
+import { parseJson } from "../large-integers.js";
 import type { Part } from "./reply.js";
 import type { Message } from "./settings.js";
 import { flattened, revived, type Types } from "./values.js";
@@ -25,7 +26,7 @@ export class ChatHistory {
   /** Any payload that `encode` has not written is an empty history. */
   constructor(payload: Uint8Array) {
     try {
-      const saved = JSON.parse(new TextDecoder().decode(payload));
+      const saved = parseJson(new TextDecoder().decode(payload)) as { chat: Entry[]; types: Types };
       const entries: Entry[] = revived(saved.chat, saved.types);
       this.#entries = entries.map(({ id, value, reply, failed }) => ({
         id: String(id),

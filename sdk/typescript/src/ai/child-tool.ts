@@ -5,6 +5,7 @@ import type { ChildOptions, RunContext, TimeoutOptions } from "../worker/steps/a
 import { ChildFailed } from "../worker/steps/errors.js";
 import { STOPPED, type Outcome } from "./outcome.js";
 import type { Stop } from "./stop.js";
+import { withoutBigInts } from "./values.js";
 
 type ChildFunction = string | TypedFunction<unknown, unknown, unknown, unknown>;
 
@@ -38,7 +39,7 @@ export function callerOf(fn: ChildFunction, options?: ChildOptions): CallChild {
         ? await stop.resultOf(await start(name, fn, payload, ofChild), { timeout })
         : await call(name, fn, payload, options);
       if (!result) return STOPPED;
-      return { output: isTyped ? result.json() : result.text() };
+      return { output: isTyped ? withoutBigInts(result.json()) : result.text() };
     } catch (error) {
       if (!(error instanceof ChildFailed)) throw error;
       const message = [error.failure.reason, error.failure.message].filter(Boolean).join(": ");

@@ -60,6 +60,13 @@ export function revived<Saved extends object>(saved: Saved, found: Types = []): 
   return saved;
 }
 
+/** Returns a copy in which each bigint is a string of its digits, since providers and pages call `JSON.stringify`. */
+export function withoutBigInts(value: unknown): unknown {
+  if (typeof value === "bigint") return String(value);
+  if (Array.isArray(value)) return value.map(withoutBigInts);
+  return isRecord(value) && !value.toJSON ? mapValues(value, withoutBigInts) : value;
+}
+
 /** Returns the object that has the last key of a path, if there is one. */
 export function containerOf(root: object, path: Path): Record<string, unknown> | undefined {
   let container = root as Record<string, unknown>;

@@ -3,6 +3,7 @@
 import { quote } from "../../check.js";
 import { Content, EMPTY } from "../../content.js";
 import { jsonOf } from "../../json.js";
+import { parseJson } from "../../large-integers.js";
 
 /**
  * A value is stored as JSON, and `undefined` as no bytes. One that has a Map, a Set, a bigint, NaN or an infinity is
@@ -37,7 +38,7 @@ export function decodeValue(bytes: Uint8Array): unknown {
   const content = new Content(bytes);
   if (bytes[0] !== TAGGED.charCodeAt(0)) return content.json();
   const text = content.text();
-  return JSON.parse(text.startsWith(TAGGED) ? text.slice(TAGGED.length) : text, untagged);
+  return parseJson(text.startsWith(TAGGED) ? text.slice(TAGGED.length) : text, untagged);
 }
 
 /** Finds what plain JSON would not keep of a value. */

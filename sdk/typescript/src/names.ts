@@ -1,6 +1,7 @@
 import { quote } from "./check.js";
 import { warnOnce } from "./doubts.js";
 import type { Logger } from "./log.js";
+import { temporalTypeOf } from "./temporal.js";
 
 /** Lists all names of an options type. The compiler keeps the list complete. */
 export type Names<Options> = Record<keyof Options, true>;
@@ -20,7 +21,8 @@ export function onlyNames<Options>(
   const known = new Set(Object.keys(names));
   return (options, logger) => {
     if (options === undefined) return;
-    if (typeof options !== "object" || options === null || Symbol.iterator in options)
+    const isObject = typeof options === "object" && options !== null;
+    if (!isObject || Symbol.iterator in options || temporalTypeOf(options))
       throw new TypeError(`invalid options of ${owner}: pass an object with ${[...known].join(", ")}`);
     if (options instanceof AbortSignal) throw new TypeError(`invalid options of ${owner}: pass { signal }`);
     for (const name in options) {

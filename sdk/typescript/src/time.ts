@@ -1,24 +1,33 @@
 import { quote } from "./check.js";
+import { isTemporalDuration, lengthOf, type TemporalDuration, type TemporalTime } from "./temporal.js";
 
 const UNITS = { ms: 1, s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 };
 const LONGEST_DURATION = 36_500 * UNITS.d;
 
 type Part = `${number}${keyof typeof UNITS}`;
 
-/** A number of milliseconds, or a time with units: `"250ms"`, `"25s"`, `"1.5h"`, `"1h 30m"`, `"7d"`. */
-export type Duration = number | Part | `${Part}${string}${keyof typeof UNITS}`;
+/**
+ * A number of milliseconds, a `Temporal.Duration` without months and years, or a time with units: `"250ms"`, `"25s"`,
+ * `"1.5h"`, `"1h 30m"`, `"7d"`.
+ */
+export type Duration = number | Part | `${Part}${string}${keyof typeof UNITS}` | TemporalDuration;
+
+/** A point in time: a `Date`, a `Temporal.Instant` or a `Temporal.ZonedDateTime`. */
+export type Time = Date | TemporalTime;
 
 /** Converts the option `name` to whole milliseconds, rounded up. An absent option is 0. */
 export function milliseconds(name: string, value: Duration | undefined): number {
   if (value === undefined) return 0;
-  const ms = typeof value === "string" ? parse(value) : value;
+  const given = typeof value === "string" ? parse(value) : value;
+  const ms = isTemporalDuration(given) ? lengthOf(name, given) : given;
   if (typeof ms === "number" && ms >= 0 && ms <= LONGEST_DURATION) return Math.ceil(ms);
   throw new RangeError(`invalid ${name} ${quote(value)}: pass milliseconds, or a time such as "25s" or "1h"`);
 }
 
 /** For a wait or a delay: returns `now` in place of a time that has passed. */
 export function unlessPassed<T extends Duration | undefined>(value: T, now = 0): T | number {
-  return typeof value === "number" && value < 0 ? now : value;
+  const sign = isTemporalDuration(value) ? value.sign : value;
+  return typeof sign === "number" && sign < 0 ? now : value;
 }
 
 /** Returns NaN unless all of the text is numbers with units. */

@@ -1,3 +1,5 @@
+/// <reference lib="esnext.disposable" preserve="true" />
+
 import { pause } from "../abort.js";
 import type { Blobs } from "../blobs.js";
 import { quote, string } from "../check.js";
@@ -547,6 +549,12 @@ export class Client {
    */
   close(): void {
     this.#caller.close();
+  }
+
+  /** Calls `close`, for `await using`. */
+  [Symbol.asyncDispose](): Promise<void> {
+    this.close();
+    return Promise.resolve();
   }
 
   get #logger(): Logger {

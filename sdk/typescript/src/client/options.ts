@@ -1,7 +1,7 @@
 import type { BlobOptions } from "../blobs.js";
 import type { Reason } from "../errors.js";
 import { defaultLogger, type Logger } from "../log.js";
-import { after, milliseconds, type Duration } from "../time.js";
+import { after, milliseconds, type Duration, type Time } from "../time.js";
 import { tracingOf, type Tracing } from "../tracing.js";
 import { beforeSendOf, type BeforeSend } from "./before-send.js";
 import type { TaskState } from "./info.js";
@@ -92,11 +92,11 @@ export type StreamOptions = Omit<SubmitOptions, "id">;
 export interface EnqueueOptions extends TaskOptions {
   /** The task does not run before this much time has passed. Set this or `runAt`. */
   delay?: Duration;
-  runAt?: Date;
+  runAt?: Time;
   /** The task expires this long after it may first run. Default: the balancer's (7 days). */
   timeToLive?: Duration;
   /** Set this or `timeToLive`. */
-  expiresAt?: Date;
+  expiresAt?: Time;
   /** How long the balancer keeps the outcome. Default, also for 0: 24 hours, or 7 days after a failure. */
   retention?: Duration;
   /** Replaces `retention` if the task fails or expires. Default: that, or the balancer's longer setting. */
@@ -184,10 +184,10 @@ export interface Filter {
   errorMessage?: string;
   idPrefix?: string;
   /** Enqueued at this time or later. */
-  enqueuedFrom?: Date;
-  enqueuedBefore?: Date;
+  enqueuedFrom?: Time;
+  enqueuedBefore?: Time;
   /** Only tasks that have been in their present state since before this time. */
-  changedBefore?: Date;
+  changedBefore?: Time;
   /** Pairs that the task has, among others. This is the slowest condition. */
   metadata?: Record<string, string>;
   /** Only tasks that wait for dependencies, children or an answer. */

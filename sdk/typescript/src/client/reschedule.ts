@@ -3,7 +3,7 @@
 import { string } from "../check.js";
 import { flag } from "../flag.js";
 import { onlyNames } from "../names.js";
-import { unlessPassed, type Duration } from "../time.js";
+import { unlessPassed, type Duration, type Time } from "../time.js";
 import { filterToChange } from "./bulk.js";
 import type { Caller } from "./caller.js";
 import { duration, timestamp } from "./convert.js";
@@ -15,7 +15,7 @@ export interface RescheduleOptions extends CallOptions {
   /** The time from the call to the new time. 0 means now. */
   delay?: Duration;
   /** The new time. One in the past means now. */
-  runAt?: Date;
+  runAt?: Time;
   /** From the new time to a new deadline. Default: one that you have set stays, and a default one moves along. */
   timeToLive?: Duration;
 }

@@ -32,7 +32,8 @@ function offsetFromStart({ every, offset, startAt }: Timing): number {
   const interval = milliseconds("every", every);
   if (!interval || !startAt) throw new TypeError("fromStart needs every and startAt: pass both");
   if (offset !== undefined) throw new TypeError("both fromStart and offset are set: pass one of them");
-  const start = Math.ceil(startAt.getTime() / 1000) * 1000;
+  const { seconds, nanos } = timestamp("startAt", startAt)!;
+  const start = (Number(seconds) + (nanos > 0 ? 1 : 0)) * 1000;
   return ((start % interval) + interval) % interval;
 }
 

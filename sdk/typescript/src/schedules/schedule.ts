@@ -3,7 +3,7 @@
 import type { StepOptions } from "../client/graphs.js";
 import type { TaskState } from "../client/info.js";
 import type { Data } from "../content.js";
-import type { Duration } from "../time.js";
+import type { Duration, Time } from "../time.js";
 
 /**
  * What happens to a new run while an earlier one has not finished: it is skipped; it waits, and further ones are
@@ -27,9 +27,9 @@ export interface Timing {
   /** For `cron`: an IANA name such as "America/New_York". Default: UTC. */
   timeZone?: string;
   /** There are no ticks before this time. */
-  startAt?: Date;
+  startAt?: Time;
   /** There are no ticks after this time. */
-  endAt?: Date;
+  endAt?: Time;
   /** Delays each run by less than this time. */
   jitter?: Duration;
 }
@@ -83,6 +83,8 @@ export interface ScheduleStatus {
 /** A stored schedule. Times are milliseconds. You may change it and pass it to `put`. */
 export interface ScheduleInfo extends Schedule, ScheduleStatus {
   cron: string[];
+  startAt?: Date;
+  endAt?: Date;
   paused: boolean;
   task: ScheduledTask & {
     function: string;

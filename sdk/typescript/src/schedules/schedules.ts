@@ -11,6 +11,7 @@ import { flag } from "../flag.js";
 import { Overlap as WireOverlap, ScheduleService } from "../gen/reparto/v1/schedule_pb.js";
 import { newId } from "../ids.js";
 import { onlyNames, type Names } from "../names.js";
+import type { Time } from "../time.js";
 import { enumOf, infoOf, runOf, scheduleOf, timingOf } from "./convert.js";
 import type { Overlap, Schedule, ScheduleInfo, ScheduleRun, Timing } from "./schedule.js";
 
@@ -35,16 +36,16 @@ export interface TriggerOptions extends CallOptions {
 
 export interface BackfillOptions extends CallOptions {
   /** The period includes both ends. */
-  from: Date;
+  from: Time;
   /** Default: now. */
-  to?: Date;
+  to?: Time;
   /** With "allow", all tasks are enqueued at once, and otherwise one after another. Default: as the schedule. */
   overlap?: Overlap;
 }
 
 export interface PreviewOptions extends CallOptions {
   /** The ticks are after this time. Default: now. */
-  from?: Date;
+  from?: Time;
   /** 1 to 1,000. Default: 5. */
   count?: number;
 }

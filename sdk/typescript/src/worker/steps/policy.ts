@@ -1,6 +1,7 @@
 import { isInstance, messageOf, unwrap } from "../../causes.js";
 import { integer, quote } from "../../check.js";
 import { onlyNames } from "../../names.js";
+import { isTemporalDuration } from "../../temporal.js";
 import { milliseconds } from "../../time.js";
 import { Fail } from "../fail.js";
 import { failureOf, isUnexpected } from "../failure.js";
@@ -58,7 +59,7 @@ export class Policy {
 }
 
 function pausesOf(backoff: NonNullable<TryOptions["backoff"]>): (attempt: number) => number {
-  const given = typeof backoff === "object" ? backoff : { initial: backoff };
+  const given = typeof backoff === "object" && !isTemporalDuration(backoff) ? backoff : { initial: backoff };
   waitsOf(given); // for its checks
   const initial = milliseconds("backoff", given.initial ?? FIRST_PAUSE_MS);
   if (initial === 0) return () => 0;

@@ -31,7 +31,8 @@ func (s *Services) openMonitor() {
 	neighbours := s.opt.Neighbours
 	neighbours.Nodes, neighbours.LinkError = s.opt.Nodes, s.opt.LinkError
 	s.monitor = detect.New(detect.Options{
-		Balancer: b, Neighbours: neighbours, Services: s, Payloads: s.opt.Payloads, Schedules: s.scheduler.Stats, Log: s.opt.Log,
+		Balancer: b, Neighbours: neighbours, Services: s, Store: s.backend,
+		Payloads: s.opt.Payloads, Schedules: s.scheduler.Stats, Log: s.opt.Log,
 	})
 }
 

@@ -35,6 +35,7 @@ type Options struct {
 	Balancer   Balancer
 	Neighbours Neighbours
 	Services   survey.Services
+	Store      Store
 	Payloads   *payloads.Payloads
 	// Schedules returns what the scheduler has in memory.
 	Schedules func() map[string]scheduler.Stats

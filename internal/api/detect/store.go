@@ -23,7 +23,8 @@ const (
 
 // surveyedKinds are those that a survey finds.
 var surveyedKinds = []problem.Kind{
-	problem.CleanUpFailed, problem.TasksFailed, problem.Retrying, problem.ScheduleFailing, problem.ScheduleSkipping,
+	problem.CleanUpFailed, problem.TasksFailed, problem.KeptFailure, problem.Retrying,
+	problem.ScheduleFailing, problem.ScheduleSkipping,
 }
 
 // surveyor reports the problems that only the store knows. A balancer without any never reads the store for them,
@@ -89,10 +90,11 @@ func (s *surveyor) setbacks() int64 {
 func (s *surveyor) run(ctx context.Context, cluster bool) {
 	number, setbacks := s.begun.Add(1), s.setbacks()
 	taken := survey.Take(ctx, s.o.Services, time.Now(), cluster)
+	found := problem.Findings{}
+	detectKeptFailures(ctx, found, s.o.Store, taken.Waiting)
 	if ctx.Err() != nil {
 		return
 	}
-	found := problem.Findings{}
 	detectFailures(found, taken)
 	detectRetries(found, taken.Retried)
 	detectSchedules(found, taken.Schedules.Troubled)

@@ -67,6 +67,7 @@ func (s *Explainer) Explain(ctx context.Context, x *dispatch.Explanation) (*pb.E
 	} else if len(x.StuckAt) > 0 {
 		resp.Explanation += fmt.Sprintf(" The handler of an attempt that has ended has not returned, and still occupies a slot at worker %s.", strings.Join(x.StuckAt, ", "))
 	}
+	resp.Explanation += s.explainKeptReplay(ctx, x.Record)
 	resp.Explanation += explainFailing(x.Failing)
 	for _, stall := range x.Stalls {
 		resp.Explanation += fmt.Sprintf(" The balancer has been stalled for %s: %s. Remedy: %s.", timespan.Rounded(stall.For), strings.ToValidUTF8(stall.Problem, "\uFFFD"), stall.Remedy)

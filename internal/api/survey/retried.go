@@ -26,13 +26,18 @@ type Retry struct {
 	Tasks int64
 }
 
-// retried returns examples by function. A call that fails leaves one out.
-func retried(ctx context.Context, c Services, cluster bool) map[string]Retry {
+// waitingFunctions returns some functions that have scheduled tasks, those with the most retries first.
+func waitingFunctions(ctx context.Context, c Services, cluster bool) []*pb.Function {
 	resp, _ := c.ListFunctions(ctx, &pb.ListFunctionsRequest{PageSize: pageSize, Cluster: cluster})
 	functions := slices.DeleteFunc(resp.GetFunctions(), func(f *pb.Function) bool { return f.GetScheduled() == 0 })
 	slices.SortStableFunc(functions, func(a, b *pb.Function) int { return cmp.Compare(b.GetRetried(), a.GetRetried()) })
+	return functions[:min(len(functions), maxRetriedFunctions)]
+}
+
+// retried returns examples by function. A call that fails leaves one out.
+func retried(ctx context.Context, c Services, functions []*pb.Function) map[string]Retry {
 	all := map[string]Retry{}
-	for _, f := range functions[:min(len(functions), maxRetriedFunctions)] {
+	for _, f := range functions {
 		if r := latestRetry(ctx, c, f); r.Attempt != nil {
 			all[f.GetName()] = r
 		}

@@ -48,6 +48,8 @@ type Survey struct {
 	Schedules       Schedules
 	// Retried has an example for some of the functions whose tasks wait for another attempt.
 	Retried map[string]Retry
+	// Waiting names some of the functions that have scheduled tasks, those with the most retries first.
+	Waiting []string
 }
 
 // Outcomes counts the stored tasks of one final state, except calls, and the children whose failures were handled.
@@ -138,7 +140,13 @@ func Take(ctx context.Context, c Services, now time.Time, cluster bool) *Survey 
 		expired, expiredErr = listEnded(ctx, c.ListTasks, pb.TaskState_TASK_STATE_EXPIRED, nil, maxPages)
 	})
 	parts.Go(func() { s.Schedules = schedules(ctx, c, since) })
-	parts.Go(func() { s.Retried = retried(ctx, c, cluster) })
+	parts.Go(func() {
+		functions := waitingFunctions(ctx, c, cluster)
+		s.Retried = retried(ctx, c, functions)
+		for _, f := range functions {
+			s.Waiting = append(s.Waiting, f.GetName())
+		}
+	})
 	parts.Wait()
 	all := newEnded(slices.Concat(failed, expired))
 	s.Failed, s.Expired = all.outcomes(failed, failedErr, since), all.outcomes(expired, expiredErr, since)

@@ -61,6 +61,9 @@ var (
 	toRetries = problemPages{func(p *pb.Problem) string {
 		return tasksPath(p.GetFunction(), "SCHEDULED")
 	}, tasksPath("", "SCHEDULED")}
+	toExample = problemPages{func(p *pb.Problem) string {
+		return taskPath(detail(p, "task_id").GetText())
+	}, tasksPath("", "SCHEDULED")}
 	toSchedule = problemPages{func(p *pb.Problem) string {
 		return "/console/schedule?id=" + url.QueryEscape(p.GetSubject())
 	}, "/console/schedules"}
@@ -306,6 +309,14 @@ var problemLooks = map[problem.Kind]problemLook{
 			`{{with .expired}}{{.}} {{if eq . "1"}}tarea caducada{{else}}tareas caducadas{{end}}{{end}} en la última hora` +
 			"{{with .children}}. Tareas hijas entre ellas, que cuentan con sus ejecuciones: {{.}}{{end}}",
 		"elimine la causa, y luego reinténtelas o bórrelas. Para listarlas",
+	},
+	problem.KeptFailure: {
+		"FailedSteps", toExample,
+		"{{.function}}: tareas como {{.task_id}} se reintentan o se posponen, y solo repiten el fallo conservado de " +
+			"{{.subject}}, que no se vuelve a llamar",
+		"si nada más ha hecho el trabajo del paso, despliéguelo con la opción RepeatFailure en Go, decision=False en " +
+			"Python o decision: false en TypeScript, para que el siguiente intento lo llame; o cancele cada tarea y " +
+			"reinténtela con --repeat y el nombre del paso. Para ver los comandos",
 	},
 	problem.Retrying: {
 		"Retried", toRetries, "{{.function}}: tareas que esperan otro intento tras un fallo: {{.count}}",

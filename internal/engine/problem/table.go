@@ -57,6 +57,7 @@ const (
 	WorkerLost       Kind = "worker_lost"
 	CleanUpFailed    Kind = "clean_up_failed"
 	TasksFailed      Kind = "tasks_failed"
+	KeptFailure      Kind = "kept_failure"
 	Retrying         Kind = "retrying"
 	ScheduleFailing  Kind = "schedule_failing"
 	ScheduleSkipping Kind = "schedule_skipping"
@@ -66,6 +67,10 @@ const (
 // HungCure says what to do about a handler that has not returned.
 const HungCure = "if it hangs, restart its worker; then make the handler return when it is cancelled, " +
 	"run it in a process, or give it the option to retry while running"
+
+// KeptCure says how a deploy makes the next attempt call a step whose failure is kept.
+const KeptCure = "deploy the step with the option RepeatFailure in Go, decision=False in Python " +
+	"or decision: false in TypeScript, so that the next attempt calls it"
 
 const (
 	// reminder is the LogAfter of a kind whose cause gets a log line where it happens.
@@ -419,6 +424,18 @@ var Table = []Row{
 				state = "expired"
 			}
 			return shell.Arguments("list", nil, "--function", f.Function, "--state", state)
+		},
+	},
+	{
+		Kind: KeptFailure, Area: TasksArea, Severity: Minor, Scope: SeenByAll, Subject: "step", Pause: time.Hour,
+		Message: "tasks retry or snooze, and only replay the kept failure of a step",
+		Text: "{{.function}}: tasks such as {{.task_id}} retry or snooze, and only replay the kept failure of " +
+			"{{.subject}}, which is not called again",
+		Remedy: "if nothing else has done the step's work, " + KeptCure +
+			"; or cancel each task, and retry it with --repeat and the step's name. To see the commands",
+		Command: func(f *Fact) []string {
+			id, _ := f.Detail("task_id").(string)
+			return shell.Arguments("explain", []string{id})
 		},
 	},
 	{

@@ -19,7 +19,7 @@ func ExampleServe() {
 	defer t.End()
 	b := repartotest.Start(&t)
 
-	ctx, stop := context.WithCancel(context.Background()) // in a program: signal.NotifyContext
+	ctx, stop := context.WithCancel(context.Background())
 	handlers := worker.Handlers{"echo": func(_ context.Context, t worker.Task) ([]byte, error) { return t.Payload, nil }}
 	served := make(chan error)
 	go func() { served <- worker.Serve(ctx, b.Address(), handlers, worker.Options{DrainTimeout: time.Minute}) }()

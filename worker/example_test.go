@@ -17,7 +17,7 @@ import (
 
 // A complete worker. In this example it stops after one task.
 func ExampleRun() {
-	ctx, stop := context.WithCancel(context.Background()) // in a program: signal.NotifyContext
+	ctx, stop := context.WithCancel(context.Background()) // for signals, see the example of Serve
 	addr, shutDown := balancerWithOneTask("1,2,3,4,5", func(result string) {
 		fmt.Println(result)
 		stop()

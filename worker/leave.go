@@ -4,6 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
+	"strings"
 	"time"
 
 	"reparto/internal/wire/loop"
@@ -80,4 +83,38 @@ func (r *runner) finish(err error) error {
 		err = fmt.Errorf("%w; %d handlers did not stop, their goroutines are left behind", err, stuck)
 	}
 	return err
+}
+
+// announceStop logs what the worker waits for when ctx ends, unless that is nothing.
+func (r *runner) announceStop(ctx, base context.Context) {
+	select {
+	case <-ctx.Done():
+	case <-base.Done():
+		return
+	}
+	held, unfinished := r.pool.count()
+	awaitsBalancer := held > unfinished && !r.inSession.Load()
+	if unfinished == 0 && !awaitsBalancer {
+		return
+	}
+	limit := "none"
+	if r.opt.DrainTimeout > 0 {
+		limit = r.opt.DrainTimeout.String()
+	}
+	r.pool.errorLog.logger().Info("the worker is stopping, and waits for its tasks",
+		"unfinished_tasks", unfinished, "functions", strings.Join(r.pool.unfinishedFunctions(), ","),
+		"undelivered_results", held-unfinished, "drain_timeout", limit)
+}
+
+// unfinishedFunctions returns the functions of the jobs that have no answer yet, in ascending order.
+func (p *pool) unfinishedFunctions() []string {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	functions := map[string]bool{}
+	for _, j := range p.jobs.All() {
+		if (*j).state == waiting || (*j).state == running {
+			functions[(*j).function] = true
+		}
+	}
+	return slices.Sorted(maps.Keys(functions))
 }

@@ -316,3 +316,33 @@ func TestLeave_DuringDial_ReturnsAtOnce(t *testing.T) {
 		}
 	})
 }
+
+func TestLeave_HandlersRun_LogsOnceWhatItWaitsFor(t *testing.T) {
+	for tasks, want := range map[int]int{0: 0, 2: 1} {
+		synctest.Test(t, func(t *testing.T) {
+			var log testkit.Output
+			b, g := newBalancer(t), newGate()
+			w := start(t, b, Handlers{"g": g.handle}, Options{Slots: 2, Log: log.Logger(slog.LevelInfo)})
+			k := b.accept(t)
+			for token := range tasks {
+				k.assign("g", uint64(token+1))
+			}
+			synctest.Wait()
+			w.stop()
+			k.awaitDrain()
+			k.sendDrain(0)
+			synctest.Wait()
+			close(g.open)
+			for range tasks {
+				k.answer()
+			}
+			k.awaitEnd()
+			w.wantNil()
+			text := log.String()
+			details := "unfinished_tasks=2 functions=g undelivered_results=0 drain_timeout=none"
+			if strings.Count(text, "the worker is stopping") != want || strings.Count(text, details) != want {
+				t.Errorf("with %d tasks, the log is:\n%s", tasks, text)
+			}
+		})
+	}
+}

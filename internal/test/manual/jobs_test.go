@@ -343,6 +343,29 @@ func checkGracefulShutdown(e *example) {
 	e.equal(p.Exit(), 0)
 	e.equal(e.task(running).State, client.Succeeded)
 	e.equal(e.task(later).State, client.Queued)
+	checkSecondSignal(e)
+}
+
+// checkSecondSignal needs a queued job, and one earlier call of encodeVideo.
+func checkSecondSignal(e *example) {
+	defer e.hold("encodeVideo")()
+	p := e.start("main.go", "worker.py", "worker.ts")
+	e.calls("encodeVideo", 2)
+	first := time.Now()
+	p.Signal(syscall.SIGTERM)
+	p.WaitLine("is stopping, and waits for.*encode")
+	testkit.Eventually(e, "a further signal ends the worker", func() bool {
+		p.Signal(syscall.SIGTERM)
+		select {
+		case <-p.Done:
+			return true
+		default:
+			return false
+		}
+	})
+	e.equal(p.Exit() == 0, false) // it has not drained
+	e.equal(p.Ended().Sub(first) >= 500*time.Millisecond, true)
+	e.equal(p.Count("is stopping"), 1)
 }
 
 func checkPayloads(e *example) {

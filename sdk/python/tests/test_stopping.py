@@ -212,3 +212,22 @@ def test_hook_that_would_never_run_is_refused(decorator):
 
     with pytest.raises(TypeError, match="generator"):
         Worker().on_start(decorator(lifespan))
+
+
+async def test_stop_logs_once_what_it_waits_for(balancer, client, caplog):
+    worker, release = Worker(balancer.address), asyncio.Event()
+
+    @worker.task("encode")
+    async def encode() -> None:
+        worker.stop()
+        worker.stop()
+        await release.wait()
+
+    task = await client.enqueue("encode")
+    async with worker:
+        await until(lambda: "is stopping" in caplog.text)
+        release.set()
+    (line,) = [record for record in caplog.records if "is stopping" in record.message]
+    assert line.levelname == "WARNING"
+    assert "waits for unfinished tasks: 1 (encode); drain_timeout: 25 s" in line.message
+    assert (await client.get(task)).done

@@ -93,7 +93,7 @@ test.each([0, 60_000])(
     const result = c.submit("wait", "");
     await w.prints("waiting");
     w.child.kill("SIGINT");
-    await w.prints("unfinished tasks: 1");
+    await w.prints("waits for unfinished tasks: 1 (wait); drainTimeout: none. A second signal exits");
     w.child.stdin.end("x");
     await result;
     expect(await w.ended).toBe(0);

@@ -88,6 +88,11 @@ class Pool:
     def unfinished(self) -> int:
         return len(self._waiting) + len(self._running)
 
+    def unfinished_functions(self) -> list[str]:
+        """Return the functions of the tasks that wait or run, in ascending order."""
+        contexts = [*self._waiting.values(), *self._running.values()]
+        return sorted({ctx._assignment.function for ctx in contexts})
+
     @property
     def held(self) -> int:
         """The number of assignments without an acknowledged answer."""

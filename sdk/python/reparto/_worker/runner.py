@@ -143,13 +143,29 @@ class Runner:
     def stop(self) -> None:
         if self._stopping.done():
             return
-        log.info("worker %s is stopping, with %d tasks", self._settings.id, self._pool.unfinished)
+        self._announce_stop()
         self._stopping.set_result(None)
         self._pool.note_stop()
         if self._settings.drain_timeout is not None:
             self._cancel_at = time.monotonic() + self._settings.drain_timeout
         if self._session:
             self._session.leave()
+
+    def _announce_stop(self) -> None:
+        """Log what the stop waits for. Python shows a warning even if logging is not configured."""
+        name, awaited = self._settings.id, []
+        if self._pool.unfinished:
+            functions = ", ".join(self._pool.unfinished_functions())
+            awaited.append(f"unfinished tasks: {self._pool.unfinished} ({functions})")
+        if len(self._pool.answers) and not self.connected:
+            awaited.append(f"undelivered results: {len(self._pool.answers)}")
+        if not awaited:
+            log.info("worker %s is stopping", name)
+            return
+        timeout = self._settings.drain_timeout
+        limit = "none" if timeout is None else f"{timeout:g} s"
+        text = "worker %s is stopping, and waits for %s; drain_timeout: %s"
+        log.warning(text, name, "; ".join(awaited), limit)
 
     async def _run(self) -> None:
         self._watchdog = Watchdog(self._settings.stall_timeout, self._pool.describe_current)

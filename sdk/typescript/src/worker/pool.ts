@@ -86,6 +86,12 @@ export class Pool implements Host {
     return this.#unfinished;
   }
 
+  /** The functions of the jobs that wait or run, in ascending order. */
+  get unfinishedFunctions(): string[] {
+    const jobs = [...this.#jobs.values()].filter(({ answer }) => !answer);
+    return [...new Set(jobs.map(({ assigned }) => assigned.function))].sort();
+  }
+
   /** The number of unacknowledged answers, except those of jobs that were cancelled or given back. */
   get undelivered(): number {
     const results = [...this.#jobs.values()].filter(

@@ -60,10 +60,6 @@ export class Runner {
     this.#exclusive = exclusive;
   }
 
-  get unfinished(): number {
-    return this.#pool.unfinished;
-  }
-
   get held(): number {
     return this.#pool.held;
   }
@@ -94,11 +90,24 @@ export class Runner {
     }
   }
 
-  drain(): void {
+  /** `hint` ends the log line that says what the stop waits for. */
+  drain(hint = ""): void {
     if (this.#stopping.signal.aborted || this.#ended.signal.aborted) return;
+    this.#announceStop(hint);
     this.#stopping.abort();
     this.#session?.drain();
     if (this.settings.drainTimeout) void this.#limitDrain();
+  }
+
+  #announceStop(hint: string): void {
+    const { unfinished, unfinishedFunctions, undelivered } = this.#pool;
+    const awaited: string[] = [];
+    if (unfinished > 0) awaited.push(`unfinished tasks: ${unfinished} (${unfinishedFunctions.join(", ")})`);
+    if (undelivered > 0 && !this.connected) awaited.push(`undelivered results: ${undelivered}`);
+    if (awaited.length === 0) return;
+    const { logger, drainTimeout } = this.settings;
+    const limit = drainTimeout ? `${drainTimeout} ms` : "none";
+    logger.warn(`the worker is stopping, and waits for ${awaited.join("; ")}; drainTimeout: ${limit}${hint}`);
   }
 
   async #limitDrain(): Promise<void> {

@@ -58,10 +58,6 @@ export class Runners {
     private readonly runnerFor: (settings: Settings, proven: boolean) => Runner,
   ) {}
 
-  get unfinished(): number {
-    return this.#members.reduce((sum, { runner }) => sum + runner.unfinished, 0);
-  }
-
   async run(): Promise<void> {
     const { endpoint, logger } = this.settings;
     const host = new URL(endpoint.url).hostname.replace(/^\[|\]$/g, "");
@@ -78,9 +74,9 @@ export class Runners {
     if (this.#errors.length > 0) throw this.#errors[0];
   }
 
-  drain(): void {
+  drain(hint = ""): void {
     this.#stopping = true;
-    for (const { runner } of this.#members) runner.drain();
+    for (const { runner } of this.#members) runner.drain(hint);
     if (this.#members.length === 0) this.#ended.abort();
   }
 

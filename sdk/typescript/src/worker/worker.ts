@@ -222,15 +222,13 @@ export class Worker {
       Object.assign(new Runner(own, assemble(own, equipment, processes), proven), { onRegistered: onReady });
     const runner = settings.allAddresses ? new Runners(settings, runnerFor) : runnerFor(settings);
     const draining = new AbortController();
-    const drain = () => (draining.abort(), runner.drain());
-    const drainAloud = () => {
-      const { unfinished } = runner;
-      if (unfinished > 0)
-        settings.logger.warn(`stopping; unfinished tasks: ${unfinished}. A second signal exits at once`);
-      drain();
+    const drainWith = (hint: string) => () => {
+      draining.abort();
+      runner.drain(hint);
     };
+    const drain = drainWith("");
     const cleanups = [onAbort(signal, drain), onAbort(stop.signal, drain), () => connections.close()];
-    if (flag("signals", signals)) cleanups.push(onSignals(drainAloud));
+    if (flag("signals", signals)) cleanups.push(onSignals(drainWith(". A second signal exits at once")));
     if (settings.captureConsole) cleanups.push(captureConsole());
     destination.onFake = () => {
       isFaked = true;

@@ -19,6 +19,7 @@ var releasedSteps = []string{
 	"1 9e40afe1781b19c145634817ad7bf153965067792ae46ed3c2d9ba75a6216694",
 	"1 87900323a8c33628d33f60e58de646181e5e159e806618d530717bbe4cc7a441",
 	"1 3d9fe2ba01bb767ee6c5b57ef09682b09377062edf699468c0a1baa518b308f6",
+	"11 bdfb731a1c1239ea18a4d79400cb8f834c57761398e937db129e408fa113ca48",
 }
 
 // releasedMeta is the SHA-256 of the SQL that comes before the first step.

@@ -163,9 +163,9 @@ func (s sdk) finishAll(t *testing.T, b *balancer, commit string) {
 }
 
 // openForRuns starts a balancer that asks the programs for no token.
-func (p programs) openForRuns(t *testing.T, location, dir string) *balancer {
+func (p programs) openForRuns(t *testing.T, location, dir string, flags ...string) *balancer {
 	t.Helper()
-	return p.open(t, location, dir, "--auth", "")
+	return p.open(t, location, dir, append(flags, "--auth", "")...)
 }
 
 // With -fixture.by, the test adds a fixture instead: a store of each kind, with the runs that the SDKs
@@ -200,7 +200,7 @@ func writeRuns(t *testing.T, by programs, source string) {
 		dir := filepath.Join(all, name)
 		check(t, os.Mkdir(dir, 0o700))
 		location := k.create(t, dir)
-		b := by.openForRuns(t, location, dir)
+		b := by.openForRuns(t, location, dir, "--reconnect-window", "1ms", "--claim-window", "1ms") // for the killed workers
 		for _, s := range sdksIn(source) {
 			for _, program := range s.storyPrograms(filepath.Base(string(by))) {
 				s.beginStories(t, b, program)

@@ -11,7 +11,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -31,8 +30,6 @@ func Parse(path string, text []byte) (all []*pb.Schedule, err error) {
 	top, err := yamlfile.Parse(path, text)
 	if errors.Is(err, yamlfile.ErrEmpty) {
 		return nil, fmt.Errorf("%w; write schedules: {} for none", err)
-	} else if errors.As(err, new(*yamlfile.SyntaxError)) && unquoted.Match(text) {
-		return nil, fmt.Errorf("%w; put an expression in quotes if it begins with * or @", err)
 	} else if err != nil {
 		return nil, err
 	}
@@ -53,9 +50,6 @@ func Parse(path string, text []byte) (all []*pb.Schedule, err error) {
 	}
 	return all, nil
 }
-
-// unquoted matches a cron expression that YAML does not read as text.
-var unquoted = regexp.MustCompile(`(cron:|-)\s+\[?(@|\*[ /])`)
 
 // notInFile are the fields that the balancer sets, and those that a schedule's task can't have.
 var notInFile = strings.Fields(`schedule_id next_times last_runs version from_file waiting_runs failures paused_by_failures problem

@@ -45,3 +45,20 @@ func TestText_NotText_IsUnchangedOrReplaced(t *testing.T) {
 		"\xFF\xFEa": "\uFFFD", "\xFF\xFE\x00\xD8a\x00": "\uFFFDa",
 	})
 }
+
+func TestNewText_ShortFirstLine_ArrivesBeforeAnyMoreInput(t *testing.T) {
+	for _, line := range []string{"\n", "1\n", "é"} {
+		open := io.MultiReader(bytes.NewReader([]byte(line)), readerFunc(func([]byte) (int, error) {
+			t.Errorf("%q waits for more", line)
+			return 0, io.EOF
+		}))
+		got := make([]byte, 10)
+		if n, err := NewText(open).Read(got); err != nil || string(got[:n]) != line {
+			t.Errorf("%q became %q, %v", line, got[:n], err)
+		}
+	}
+}
+
+type readerFunc func([]byte) (int, error)
+
+func (f readerFunc) Read(p []byte) (int, error) { return f(p) }

@@ -186,6 +186,9 @@ func (s *Payloads) upload(t *task.Task, ref string, id *string) (*task.Upload, e
 	if *id == "" {
 		*id = payloads.TaskOf(u.Key)
 	}
+	if u.ID == bodyOfCall {
+		t.BlobIsBody, u.ID = true, ""
+	}
 	t.Blob = &u.Blob
 	return &u, nil
 }

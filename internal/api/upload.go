@@ -68,8 +68,15 @@ func (u *Upload) Ref() string {
 	if u == nil {
 		return ""
 	}
-	return (&task.Upload{Blob: u.blob}).Ref()
+	ref := task.Upload{Blob: u.blob}
+	if !u.target.IsJob {
+		ref.ID = bodyOfCall
+	}
+	return ref.Ref()
 }
+
+// bodyOfCall stands in a reference for the ID of an upload, which a whole object lacks. See task.Task.BlobIsBody.
+const bodyOfCall = "body"
 
 // End deletes the object, now or when its call has ended, unless a job has it. err is that of the task's request. End
 // may block for the blob store and the store, even if ctx has ended.

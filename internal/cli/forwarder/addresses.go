@@ -4,6 +4,7 @@ import (
 	"net/http"
 	"net/netip"
 	"net/url"
+	"regexp"
 	"strings"
 
 	"reparto/internal/wire/dial"
@@ -33,16 +34,17 @@ func (a addresses) announce(h http.Header) {
 // its bare path, which forward.Head.Encode does not let pass.
 func (a addresses) translate(head forward.Head) {
 	head.MapAddresses(func(address string) string {
-		to, isAbsolute := a.resolve(address)
+		withoutFragment, _, _ := strings.Cut(address, "#")
+		to, isAbsolute := a.resolve(withoutFragment)
 		if to == nil {
 			return address
 		}
 		rest, isBelow := a.belowURL(to.EscapedPath())
 		if !isBelow {
-			return "/" + strings.TrimLeft(to.EscapedPath(), "/")
+			return a.refused(to.EscapedPath())
 		}
-		suffix := url.URL{RawQuery: to.RawQuery, Fragment: to.Fragment, RawFragment: to.RawFragment}
-		path := a.server.Function + rest + suffix.String()
+		query := url.URL{RawQuery: to.RawQuery, ForceQuery: to.ForceQuery}
+		path := a.server.Function + rest + query.String() + address[len(withoutFragment):]
 		// A path is right behind any proxy. But programs pass a link to their client as it is, so it keeps its form.
 		if isAbsolute && !head.IsRedirect() {
 			return a.request.Origin + path
@@ -51,14 +53,34 @@ func (a addresses) translate(head forward.Head) {
 	})
 }
 
+// refused returns a path that is not below the function's, for a path that is not below the server's URL.
+func (a addresses) refused(path string) string {
+	path = "/" + strings.TrimLeft(path, "/")
+	if strings.HasPrefix(path, a.server.Function) {
+		return "/"
+	}
+	return path
+}
+
+// strayInPath matches what must be escaped in a path. For a path with any of it, url.URL forgets all escapes, such as
+// that of a slash.
+var strayInPath = regexp.MustCompile(`[^-\w.~!$&'()*+,;=:@\[\]/%]`)
+
+// escapeStray escapes the characters of an address that must not be in its path, and leaves its escapes as they are.
+func escapeStray(address string) string {
+	path, _, _ := strings.Cut(address, "?")
+	return strayInPath.ReplaceAllStringFunc(path, url.PathEscape) + address[len(path):]
+}
+
 // resolve returns where an address leads from the request, or nil unless that is the server or the balancer.
 func (a addresses) resolve(address string) (to *url.URL, isAbsolute bool) {
 	base := a.server.base
-	reference, err := url.Parse(address)
+	reference, err := url.Parse(escapeStray(address))
 	if err != nil {
 		return nil, false
 	}
-	asked := url.URL{Scheme: base.Scheme, Host: base.Host, RawPath: a.server.pathOf(a.request), RawQuery: a.request.Query}
+	asked := url.URL{Scheme: base.Scheme, Host: base.Host, RawQuery: a.request.Query}
+	asked.RawPath = escapeStray(a.server.pathOf(a.request))
 	asked.Path, _ = url.PathUnescape(asked.RawPath) // it has passed forward.CheckPath
 	to = asked.ResolveReference(reference)
 	isWeb := to.Scheme == "http" || to.Scheme == "https"

@@ -31,7 +31,14 @@ func TestTranslate_Location(t *testing.T) {
 		{"unix:/run/app.sock", 307, "http://localhost/a", "/http/app/a"},
 		{v1, 201, v1 + "/items/7", "https://public.test/http/app/items/7"},
 		{v1, 201, "/v1/items/7", "/http/app/items/7"},
+		// Escapes stay, also beside characters that lack theirs.
+		{v1, 307, "/v1/a%2Fb/año 1|2", "/http/app/a%2Fb/a%C3%B1o%201%7C2"},
+		{v1, 307, "a%3Bb{c}?q=a b#x%2Fy z", "/http/app/list/a%3Bb%7Bc%7D?q=a b#x%2Fy z"},
+		{v1, 307, "/v1/a%2Fb\xff", "/http/app/a%2Fb%FF"},
+		{v1, 307, "?#", "/http/app/list/all?#"},
+		{v1, 307, "#end", "/http/app/list/all?page=1#end"},
 		// Beside the URL, only the path remains.
+		{v1, 307, root + "//http/app/a", "/"},
 		{v1, 307, root + "/v10?key=secret", "/v10"},
 		{v1, 307, "../../admin", "/admin"},
 		{v1, 307, root + "//other.test/", "/other.test/"},

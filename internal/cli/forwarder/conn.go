@@ -1,29 +1,33 @@
 package forwarder
 
 import (
-	"context"
-	"crypto/tls"
+	"bytes"
 	"errors"
 	"io"
 	"net"
-	"net/http/httptrace"
 	"sync/atomic"
 
 	"reparto/internal/wire"
 )
 
-// serverConn is a connection to the server.
+// serverConn is a connection to the server, above TLS if the server has that.
 type serverConn struct {
 	net.Conn
 	// beforeRead is called once, before the next Read. See exchange.beforeWait.
 	beforeRead atomic.Pointer[func()]
+	// copyTo gets all that is read while it is set.
+	copyTo atomic.Pointer[bytes.Buffer]
 }
 
 func (c *serverConn) Read(buffer []byte) (int, error) {
 	if f := c.beforeRead.Swap(nil); f != nil {
 		(*f)()
 	}
-	return c.Conn.Read(buffer)
+	n, err := c.Conn.Read(buffer)
+	if to := c.copyTo.Load(); to != nil {
+		to.Write(buffer[:n])
+	}
+	return n, err
 }
 
 // Write leaves it to Read to report that the server has closed the connection.
@@ -47,26 +51,3 @@ func (c *serverConn) ReadFrom(body io.Reader) (int64, error) {
 	defer wire.Buffers.Put(buffer)
 	return io.CopyBuffer(struct{ io.Writer }{c}, body, *buffer)
 }
-
-// exchange follows one request through the transport.
-type exchange struct {
-	// conn is the last connection that the request has had. While it is nil, no server can have got the request.
-	conn atomic.Pointer[serverConn]
-}
-
-// trace returns the context for the request.
-func (e *exchange) trace(ctx context.Context) context.Context {
-	return httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
-		GotConn: func(info httptrace.GotConnInfo) {
-			if secured, isTLS := info.Conn.(*tls.Conn); isTLS {
-				info.Conn = secured.NetConn()
-			}
-			e.conn.Store(info.Conn.(*serverConn))
-		},
-		PutIdleConn: func(error) { e.conn.Load().beforeRead.Store(nil) }, // further reads are for the next request
-	})
-}
-
-// beforeWait has f called if the response's body needs bytes that have not been read from the socket yet. Call it
-// before the first read of a body.
-func (e *exchange) beforeWait(f func()) { e.conn.Load().beforeRead.Store(&f) }

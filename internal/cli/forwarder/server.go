@@ -38,7 +38,7 @@ type Server struct {
 // call worker.Run with its arguments, and may do so for several balancers.
 func (s *Server) Serve(ctx context.Context, log *slog.Logger, run func(context.Context, worker.Handlers) error) error {
 	h := handler{
-		server: s, log: log, transport: s.newTransport(s.KeepAlive), monitor: newMonitor(s, log),
+		server: s, log: log, transport: s.newTransport(s.KeepAlive), fresh: s.newTransport(false), monitor: newMonitor(s, log),
 		dropped: forward.NewDropped(log, "a header of the server is not passed on to callers"),
 	}
 	defer h.transport.CloseIdleConnections()

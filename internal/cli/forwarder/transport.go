@@ -2,6 +2,7 @@ package forwarder
 
 import (
 	"context"
+	"crypto/tls"
 	"net"
 	"net/http"
 	"time"
@@ -10,7 +11,7 @@ import (
 )
 
 const (
-	// connectTimeout limits a connection attempt, and also its TLS handshake.
+	// connectTimeout limits a connection attempt with its TLS handshake.
 	connectTimeout = 5 * time.Second
 	// idleTimeout is shorter than that of usual servers: gunicorn closes a connection after 2 s.
 	idleTimeout = time.Second
@@ -19,11 +20,9 @@ const (
 )
 
 // newTransport returns a transport that follows no redirect, and ignores the proxies of the environment. Without
-// keepAlive, it never repeats a request.
+// keepAlive, each request has a new connection. With it, the transport returns errRepeat in place of a repeat.
 func (s *Server) newTransport(keepAlive bool) *http.Transport {
 	t := &http.Transport{
-		DialContext:            s.dial,
-		TLSHandshakeTimeout:    connectTimeout,
 		MaxResponseHeaderBytes: maxHeaderBytes,
 		DisableCompression:     true,
 		DisableKeepAlives:      !keepAlive,
@@ -31,15 +30,28 @@ func (s *Server) newTransport(keepAlive bool) *http.Transport {
 		IdleConnTimeout:        idleTimeout,
 		Protocols:              new(http.Protocols),
 	}
+	t.DialContext = func(ctx context.Context, network, address string) (net.Conn, error) {
+		return s.dial(ctx, t.TLSClientConfig, network, address)
+	}
+	t.DialTLSContext = t.DialContext
 	t.Protocols.SetHTTP1(true)
+	if keepAlive {
+		t.Proxy = refuseRepeat
+	}
 	return t
 }
 
-func (s *Server) dial(ctx context.Context, network, address string) (net.Conn, error) {
+// dial also makes the handshake of TLS, so that a serverConn sees the plain text.
+func (s *Server) dial(ctx context.Context, config *tls.Config, network, address string) (net.Conn, error) {
 	if s.socket != "" {
 		network, address = "unix", s.socket
 	}
-	conn, err := (&net.Dialer{Timeout: connectTimeout}).DialContext(ctx, network, address)
+	dialer := &net.Dialer{Timeout: connectTimeout}
+	dial := dialer.DialContext
+	if s.base.Scheme == "https" {
+		dial = (&tls.Dialer{NetDialer: dialer, Config: config}).DialContext
+	}
+	conn, err := dial(ctx, network, address)
 	if err != nil {
 		return nil, err
 	}

@@ -13,6 +13,7 @@ import (
 type wireTask struct {
 	ID, Owner, Key, Function, Fingerprint                      string
 	OwnID, FreshID, FailFast, TakesBlob, AtMostOnce, HasOutput bool
+	BlobIsBody                                                 bool
 	ForeignCounted                                             uint8
 	HasSaves, Paged, ForeignRepeat                             bool
 	Foreign, ForeignInputs                                     int32
@@ -108,7 +109,8 @@ func wireTaskOf(t *task.Task) wireTask {
 	w := wireTask{
 		ID: t.ID, Owner: t.Owner, Key: t.Key, Function: t.Function, Fingerprint: string(t.Fingerprint),
 		OwnID: t.OwnID, FreshID: t.FreshID, FailFast: t.FailFast, TakesBlob: t.TakesBlob, AtMostOnce: t.AtMostOnce, HasOutput: t.HasOutput,
-		HasSaves: t.HasSaves, Foreign: t.Foreign, ForeignInputs: t.ForeignInputs, Payload: t.Payload, Metadata: t.Metadata, Deadline: t.Deadline,
+		BlobIsBody: t.BlobIsBody,
+		HasSaves:   t.HasSaves, Foreign: t.Foreign, ForeignInputs: t.ForeignInputs, Payload: t.Payload, Metadata: t.Metadata, Deadline: t.Deadline,
 		AttemptTimeout: t.AttemptTimeout, MaxAttempts: t.MaxAttempts, Priority: t.Priority, Durable: wireDurableOf(t.Durable),
 		Paged: t.Paged, ForeignRepeat: t.ForeignRepeat, ForeignCounted: t.ForeignCounted,
 	}
@@ -122,7 +124,8 @@ func (w *wireTask) task() task.Task {
 	t := task.Task{
 		ID: w.ID, Owner: w.Owner, Key: w.Key, Function: w.Function, Fingerprint: task.Fingerprint(w.Fingerprint),
 		OwnID: w.OwnID, FreshID: w.FreshID, FailFast: w.FailFast, TakesBlob: w.TakesBlob, AtMostOnce: w.AtMostOnce, HasOutput: w.HasOutput,
-		HasSaves: w.HasSaves, Foreign: w.Foreign, ForeignInputs: w.ForeignInputs, Payload: w.Payload, Metadata: w.Metadata, Deadline: w.Deadline,
+		BlobIsBody: w.BlobIsBody,
+		HasSaves:   w.HasSaves, Foreign: w.Foreign, ForeignInputs: w.ForeignInputs, Payload: w.Payload, Metadata: w.Metadata, Deadline: w.Deadline,
 		AttemptTimeout: w.AttemptTimeout, MaxAttempts: w.MaxAttempts, Priority: w.Priority, Durable: w.Durable.durable(),
 		Paged: w.Paged, ForeignRepeat: w.ForeignRepeat, ForeignCounted: w.ForeignCounted,
 	}

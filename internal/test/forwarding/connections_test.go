@@ -10,6 +10,8 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 
 	"reparto/internal/server"
@@ -106,4 +108,66 @@ func TestAnswer_LargeAndDistinct_ArrivesUnchanged(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestConnections_ServerClosesEachWithoutAnAnswer_GetRunsTwice(t *testing.T) {
+	const slots = 8
+	b := startBalancer(t, server.Options{})
+	b.keepsConnections = true
+	var runs atomic.Int32
+	var together, callers sync.WaitGroup
+	together.Add(slots)
+	s := startServer(t, "127.0.0.1:0", func(_ http.ResponseWriter, r *http.Request) {
+		switch r.URL.Path {
+		case "/busy":
+			together.Done()
+			together.Wait()
+		case "/crash":
+			runs.Add(1)
+			panic(http.ErrAbortHandler)
+		}
+	})
+	b.startWorker(b.conn, s.URL, worker.Options{Slots: slots}).WaitFor(t, "registered")
+	for range slots {
+		callers.Go(func() { b.do("GET", "/http/llm/busy", "") })
+	}
+	callers.Wait()
+
+	b.do("GET", "/http/llm/crash", "").want(t, http.StatusBadGateway, "has not answered")
+
+	if got := runs.Load(); got > 2 { // once, if the kept connections have timed out
+		t.Errorf("the request has run %d times", got)
+	}
+}
+
+func TestConnections_KeptOneClosesWithoutAnAnswer_RepeatIsAnswered(t *testing.T) {
+	b := startBalancer(t, server.Options{})
+	b.keepsConnections = true
+	var used sync.Map
+	b.serve(func(w http.ResponseWriter, r *http.Request) {
+		if _, isKept := used.LoadOrStore(r.RemoteAddr, true); isKept {
+			panic(http.ErrAbortHandler)
+		}
+		_, _ = io.WriteString(w, "answer")
+	})
+	for range 6 {
+		b.do("GET", "/http/llm/a", "").want(t, http.StatusOK, "answer")
+	}
+}
+
+func TestAnswer_ConnectionNamesAHeaderBesideClose_IsWithoutIt(t *testing.T) {
+	b := startBalancer(t, server.Options{})
+	b.serve(func(w http.ResponseWriter, _ *http.Request) {
+		conn, _, _ := http.NewResponseController(w).Hijack()
+		_, _ = io.WriteString(conn, "HTTP/1.1 103 Early Hints\r\nConnection: X-Own\r\n\r\n"+
+			"HTTP/1.1 200 OK\r\nConnection: close, X-Hop\r\nX-Hop: 1\r\nX-Own: 2\r\nContent-Length: 2\r\n\r\nok")
+		_ = conn.Close()
+	})
+
+	got := b.do("GET", "/http/llm/a", "")
+
+	got.want(t, http.StatusOK, "ok")
+	if got.header.Get("X-Hop") != "" || got.header.Get("X-Own") != "2" {
+		t.Errorf("the headers are %v", got.header)
+	}
 }

@@ -15,6 +15,7 @@ import (
 	"testing/iotest"
 	"time"
 
+	pb "reparto/gen/reparto/v1"
 	"reparto/internal/blob/stores"
 	"reparto/internal/server"
 	"reparto/internal/test/testkit"
@@ -33,11 +34,14 @@ type uploading struct {
 	dir string
 }
 
-func startUploading(t *testing.T) uploading {
+func startUploading(t *testing.T, changes ...func(*server.Options)) uploading {
 	t.Helper()
 	dir := t.TempDir()
 	o := server.Options{Blobs: server.Blobs{Location: "file:" + dir, Max: uploadLimit, Stores: stores.All{}}}
 	o.Dispatch.MaxPayload = inlineLimit
+	for _, change := range changes {
+		change(&o)
+	}
 	return uploading{startBalancer(t, o), filepath.Join(dir, "objects")}
 }
 
@@ -131,6 +135,21 @@ func TestUpload_TooLarge_AdvisesTheFlagThatHelps(t *testing.T) {
 			with.awaitObjects(0)
 		}
 	}
+}
+
+func TestUpload_NoWorkerAcceptsTheSize_CallIsRefusedAndJobWaits(t *testing.T) {
+	u := startUploading(t, func(o *server.Options) { o.Dispatch.Balance.FitWait = time.Millisecond })
+	s := startServer(t, "127.0.0.1:0", func(http.ResponseWriter, *http.Request) {})
+	u.startWorker(u.conn, s.URL, worker.Options{Slots: 1, MaxPayload: 1000}).WaitFor(t, "registered")
+	testkit.Register(t.Context(), t, u.conn, &pb.Register{WorkerId: "small", Functions: []string{"sum"}, Slots: 1})
+	job := u.post(t.Context(), "/v1/functions/sum", noise(uploadSize), uploadSize, "Prefer: respond-async", "Idempotency-Key: job")
+	job.want(t, http.StatusAccepted, "")
+
+	for path, status := range map[string]int{"/http/llm/up": 413, "/v1/functions/sum": 422, "/v1/streams/sum": 422} {
+		u.post(t.Context(), path, noise(uploadSize), uploadSize).want(t, status, "PAYLOAD_TOO_LARGE_FOR_WORKER")
+		u.awaitObjects(1)
+	}
+	u.do("GET", "/v1/tasks/job", "").want(t, http.StatusOK, "QUEUED")
 }
 
 func TestUpload_CallEndsBadly_LeavesNoObject(t *testing.T) {

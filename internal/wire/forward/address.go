@@ -102,11 +102,22 @@ type AddressError struct {
 	// Role is what the answer does with the address.
 	Role    string
 	Address string
+	// IsBelow is true if the address is below the URL of --forward, so that only its form is at fault.
+	IsBelow bool
 }
 
 func (e *AddressError) Error() string {
 	place, _, _ := strings.Cut(e.Address, "?") // a query may have a signature
-	return fmt.Sprintf("the server has got the request, and %s %.200q, which is not below the URL of --forward", e.Role, place)
+	fault := "which is not below the URL of --forward"
+	if e.IsBelow {
+		fault = "in a form that can't be passed on safely"
+	}
+	return fmt.Sprintf("the server has got the request, and %s %.200q, %s", e.Role, place, fault)
+}
+
+// isBelow reports whether a mapped address begins with the function's path.
+func (p Public) isBelow(address string) bool {
+	return strings.HasPrefix(strings.TrimPrefix(address, p.Origin), p.Function+"/")
 }
 
 // checkAddresses removes the addresses that a caller may not get, or returns an *AddressError.
@@ -116,54 +127,15 @@ func (h Head) checkAddresses(p Public, dropped *Dropped) error {
 		if i < 0 {
 			continue
 		}
+		address := h.Header[name][i]
 		if name == "Location" && h.IsRedirect() {
-			return &AddressError{Role: "redirects to", Address: h.Header[name][i]}
+			return &AddressError{Role: "redirects to", Address: address, IsBelow: p.isBelow(address)}
+		}
+		if p.isBelow(address) {
+			return &AddressError{Role: "refers to", Address: address, IsBelow: true}
 		}
 		delete(h.Header, name)
 		dropped.note(name)
 	}
 	return h.checkLinks(p, dropped)
-}
-
-// The relations of a link that continue a list, and those that make a browser or a proxy load its address.
-var (
-	pageRelations = []string{"next", "prev", "previous"}
-	loadRelations = []string{
-		"preload", "modulepreload", "prefetch", "prerender", "preconnect", "dns-prefetch", "stylesheet", "icon",
-		"manifest", "serviceworker", "compression-dictionary",
-	}
-)
-
-func (h Head) checkLinks(p Public, dropped *Dropped) error {
-	values := h.Header["Link"]
-	delete(h.Header, "Link")
-	for _, value := range values {
-		var kept []string
-		for _, one := range link.FindAllStringSubmatch(value, -1) {
-			address, parameters := one[1], one[2]
-			switch {
-			case p.allows(address) && !mentions(parameters, loadRelations):
-				kept = append(kept, one[0])
-			case !p.allows(address) && mentions(parameters, pageRelations):
-				return &AddressError{Role: "continues its list at", Address: address}
-			default:
-				dropped.note("Link")
-			}
-		}
-		if len(kept) > 0 {
-			h.Header.Add("Link", strings.Join(kept, ", "))
-		}
-	}
-	return nil
-}
-
-// plainTitle matches a title in which no parser can find another parameter.
-var plainTitle = regexp.MustCompile(`; *title="[^"\\=]*"`)
-
-// mentions reports whether the parameters of a link have one of these words. It does not look for rel, since parsers
-// differ in which of several they take.
-func mentions(parameters string, words []string) bool {
-	plain := strings.ToLower(strings.ReplaceAll(plainTitle.ReplaceAllString(parameters, ""), `\`, ""))
-	found := strings.FieldsFunc(plain, func(c rune) bool { return c != '-' && (c < 'a' || c > 'z') })
-	return slices.ContainsFunc(found, func(word string) bool { return slices.Contains(words, word) })
 }

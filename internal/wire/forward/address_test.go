@@ -45,7 +45,7 @@ func TestDecodeHead_OtherAddressOfTheBalancer_IsAnErrorIfTheCallerNeedsIt(t *tes
 		}{
 			{301, "Location", address, true}, {302, "Location", address, true}, {303, "Location", address, true},
 			{307, "Location", address, true}, {308, "Location", address, true}, {200, "Link", "<" + address + ">;rel=Next", true},
-			{201, "Location", address, false}, {307, "Content-Location", address, false},
+			{201, "Location", address, looksMapped(address)}, {307, "Content-Location", address, looksMapped(address)},
 			{200, "Link", "<" + address + ">; rel=help", false},
 		} {
 			got, err := decoded(c.status, c.name, c.value)
@@ -55,6 +55,8 @@ func TestDecodeHead_OtherAddressOfTheBalancer_IsAnErrorIfTheCallerNeedsIt(t *tes
 		}
 	}
 }
+
+func looksMapped(address string) bool { return strings.HasPrefix(address, "/http/llm/") }
 
 func TestDecodeHead_Links_KeepTheirParametersAndLoadNothing(t *testing.T) {
 	const first, last = `</http/llm/?a=1,2>; rel="next"; title="a, \"<b>\""`, `<https://other.test/>;rel=next; title="manifest 2"`
@@ -70,5 +72,23 @@ func TestMapAddresses_EachHeader_ChangesOnlyTheAddresses(t *testing.T) {
 	got := strings.Join(slices.Concat(h.Header["Location"], h.Header["Content-Location"], h.Header["Link"]), " | ")
 	if want := `A | B | <C>; title="d, <e>", <F>; rel=g | <H>`; got != want {
 		t.Errorf("got %s; want %s", got, want)
+	}
+}
+
+func TestDecodeHead_LinkToAPageWithMore_PassesOrIsAnError(t *testing.T) {
+	const page = "</http/llm/?page=2>"
+	for parameters, want := range map[string]string{
+		`; rel="next prefetch"`:                        `; rel="next"`,
+		`;REL = "Prerender next last"; results="true"`: `;REL = "next last"; results="true"`,
+		`; rel=next; type="image/x icon"; as=manifest`: `; rel=next; type="image/x icon"; as=manifest`,
+		`; rel=next; rel=preload`:                      "",
+		`; rel=next; title="a; rel=preload"`:           "",
+	} {
+		got, err := decoded(200, "Link", page+parameters)
+		refusal, isRefused := errors.AsType[*AddressError](err)
+		if want == "" && isRefused && refusal.IsBelow || err == nil && got.Header.Get("Link") == page+want {
+			continue
+		}
+		t.Errorf("%s becomes %v, %v; want %q", parameters, got.Header["Link"], err, want)
 	}
 }

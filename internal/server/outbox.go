@@ -141,7 +141,7 @@ func (s *Server) runRelay(ctx context.Context) (wait func()) {
 			s.relay.Run(ctx)
 		})
 		if s.relay.turn != nil {
-			running.Go(func() { s.relay.turn.run(ctx) })
+			running.Go(func() { s.relay.turn.run(ctx, s.cluster.KnowsOthers()) })
 		}
 	} else if s.postgres != nil {
 		running.Go(func() { unrelayed{s.postgres, s.dispatch.Problems()}.watch(ctx) })

@@ -39,8 +39,13 @@ func newOutboxTurn(log *slog.Logger, others mail.Carrier, hasWorkers func() bool
 // yields implements outbox.Options.Yields. The first worker that arrives here ends that at once.
 func (t *outboxTurn) yields() bool { return t.left.Load() && !t.hasWorkers() }
 
-// run keeps the result of yields up to date, until ctx ends.
-func (t *outboxTurn) run(ctx context.Context) {
+// run keeps the result of yields up to date, until ctx ends. It asks nothing before knowsOthers is closed, since the
+// lack of an answer would make this balancer take the rows.
+func (t *outboxTurn) run(ctx context.Context, knowsOthers <-chan struct{}) {
+	select {
+	case <-knowsOthers:
+	case <-ctx.Done():
+	}
 	for wasLeft := false; ctx.Err() == nil; loop.Sleep(ctx, turnPause) {
 		other, left := t.findOther(ctx)
 		if ctx.Err() != nil {

@@ -58,8 +58,11 @@ func TestOutboxTurn_OtherBalancerChanges_LeavesRowsOnlyWhileItServesThem(t *test
 				time.Sleep(turnPause)
 				synctest.Wait()
 			}
-			want(true, "before the first answer")
-			go turn.run(t.Context())
+			knowsOthers := make(chan struct{})
+			go turn.run(t.Context(), knowsOthers)
+			synctest.Wait()
+			want(true, "before the first beat")
+			close(knowsOthers)
 			synctest.Wait()
 			want(false, "in a lone balancer")
 			afterAQuestion(serves)

@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"crypto/sha256"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -124,4 +125,45 @@ func TestBlobs_UploadAtABalancerWithAnotherStore_IsOnlyForCalls(t *testing.T) {
 	if string(call.GetResult()) != "X" {
 		t.Errorf("a call: %v, %v", call, err)
 	}
+}
+
+func TestBlobs_CopyOfADatabase_OwnsNoObjectOfTheOriginal(t *testing.T) {
+	t.Parallel()
+	blobs := Blobs{Location: "file:" + t.TempDir()}
+	postgres := servers.SharedPostgres(t)
+	original := postgres.Database(t)
+	visit := func(name, store string, own, foreign int) {
+		t.Run(name, func(t *testing.T) {
+			b := startBlobs(t, Options{Store: store, Blobs: blobs, Cluster: Cluster{Node: "a"}})
+			b.enqueueLarge(t, name)
+			b.wantObjects(t, own, foreign)
+		})
+	}
+
+	visit("original", original, 1, 0)
+	visit("dump", postgres.Restore(t, postgres.Dump(t, original)), 1, 1)
+	visit("original-again", original, 2, 1)
+}
+
+func TestBlobs_DirectoryIsReplacedByItsSnapshot_OwnsNoEarlierObject(t *testing.T) {
+	t.Parallel()
+	blobs := Blobs{Location: "file:" + t.TempDir()}
+	dir, snapshot := filepath.Join(t.TempDir(), "data"), filepath.Join(t.TempDir(), "snapshot")
+	visit := func(name string, own, foreign int) {
+		t.Run(name, func(t *testing.T) {
+			b := startBlobs(t, Options{Store: "file:" + dir, Blobs: blobs})
+			b.wantObjects(t, own, foreign)
+			b.enqueueLarge(t, name)
+		})
+	}
+
+	visit("before", 0, 0)
+	if err := os.CopyFS(snapshot, os.DirFS(dir)); err != nil {
+		t.Fatal(err)
+	}
+	visit("after", 1, 0)
+	if err := errors.Join(os.RemoveAll(dir), os.Rename(snapshot, dir)); err != nil {
+		t.Fatal(err)
+	}
+	visit("container", 0, 2)
 }

@@ -26,7 +26,7 @@ func (s *Store) Put(_ context.Context, key string, content io.Reader) (blob.Obje
 
 // writeObject writes temporary parts first, since their names have the digest of the whole content.
 func (s *Store) writeObject(key string, content io.Reader) (blob.Object, error) {
-	digest, counted := sha256.New(), &roomChecker{s: s, content: content}
+	digest, counted := sha256.New(), &roomChecker{s: s, content: content, checked: 1} // an empty object needs no room
 	rest := bufio.NewReader(io.TeeReader(counted, digest))
 	var temporaries []string
 	for {

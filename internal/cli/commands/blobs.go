@@ -68,8 +68,9 @@ const blobsCollectLong = `gc deletes the objects that belong to no task any more
 begun and left. The balancer does the same every 10 minutes. An object stays for
 at least an hour longer than a submitted task may take (25 h by default).
 
-The objects of other stores of tasks stay, also those of the store from which
-this one was imported. Give --foreign once no other store uses the blob store.`
+The objects of other stores of tasks stay, also those from before this store
+was imported or copied. Give --foreign once no other store uses the blob store.
+Without it, gc waits until the balancer has run for a minute.`
 
 func newBlobsCollect() *cobra.Command {
 	c := &caller{}

@@ -7,13 +7,13 @@ import (
 )
 
 // checkJournals opens new conversations after this balancer has adopted tasks: peers may
-// run some of them for their earlier owner. So may this balancer itself.
+// run some of them for their earlier owner. So may this balancer itself. A new blob tag needs a new Hello too.
 func (l *Link) checkJournals() {
-	journals := l.opt.Journals()
-	if slices.Equal(journals, l.journals) {
+	journals, blobTag := l.opt.Journals(), l.opt.BlobTag()
+	if slices.Equal(journals, l.journals) && blobTag == l.blobTag {
 		return
 	}
-	l.journals = journals
+	l.journals, l.blobTag = journals, blobTag
 	if l.runsOwn() && l.peers[l.transport.Self()] == nil {
 		l.addPeer(l.transport.Self(), l.opt.Name)
 	}

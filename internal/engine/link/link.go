@@ -66,6 +66,7 @@ type Link struct {
 	// As an owner of tasks:
 	peers         map[string]*peer // by address
 	journals      []task.Journal
+	blobTag       string
 	conversations uint64
 	bids          bidTimes
 	// As a peer:
@@ -90,7 +91,7 @@ func New(b Backend, t Transport, o Options) *Link {
 	return &Link{
 		backend: b, transport: t, opt: o, log: o.Log, outcomes: outcomes{ready: make(chan struct{}, 1)}, reportSoon: make(chan struct{}, 1),
 		offers: offers{keys: map[uint32]string{}, reserved: map[uint32]map[dispatch.Bidder]int{}}, bids: bidTimes{soon: make(chan struct{}, 1)},
-		peers: map[string]*peer{}, owners: map[string]*owner{}, epochs: map[uint32]uint32{},
+		peers: map[string]*peer{}, owners: map[string]*owner{}, epochs: map[uint32]uint32{}, blobTag: o.BlobTag(),
 	}
 }
 

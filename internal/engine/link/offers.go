@@ -132,7 +132,7 @@ func (l *Link) sendReport(to string) {
 	info := l.backend.Info()
 	l.send(to, &linkpb.Message{Report: &linkpb.Report{
 		Name: l.opt.Name, Offers: l.offers.now, Draining: info.Draining, Blobs: l.opt.Blobs,
-		QuietMs: uint32(l.longestPause().Milliseconds()), TakesBids: true, Descriptions: l.descriptorsVersion(),
+		QuietMs: uint32(l.longestPause().Milliseconds()), Descriptions: l.descriptorsVersion(),
 		SharedFate: l.opt.SharedFate, WorkerDraining: info.WorkerDraining,
 	}})
 }

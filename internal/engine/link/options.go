@@ -28,8 +28,8 @@ type Options struct {
 	// Blobs identifies the blob store. Balancers that share one need not copy its objects to
 	// each other. Default: there is none.
 	Blobs string
-	// BlobTag marks the objects of this balancer's tasks there; see Link.BlobTagOf.
-	BlobTag string
+	// BlobTag returns the tag of this balancer's objects there; see Link.BlobTagOf. It must not block. Default: none.
+	BlobTag func() string
 	// Descriptors are exchanged with the other balancers. Default: none are.
 	Descriptors Descriptors
 	// Saves converts the saves that cross the link. A Link without it must get no task that saves.
@@ -52,6 +52,9 @@ func (o Options) withDefaults() Options {
 	}
 	if o.Journals == nil {
 		o.Journals = func() []task.Journal { return nil }
+	}
+	if o.BlobTag == nil {
+		o.BlobTag = func() string { return "" }
 	}
 	if o.StoreDown == nil {
 		o.StoreDown = func() bool { return false }

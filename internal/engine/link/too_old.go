@@ -4,10 +4,14 @@ import (
 	"slices"
 
 	linkpb "reparto/gen/reparto/link/v1"
+	"reparto/internal/wire/feature"
 )
 
-// floorName is in the Hello of each balancer from 0.7.0 on. Those of 0.7.0 to 0.11.0 send the same names.
+// floorName is in the Hello of each balancer from 0.7.0 on. The Hello of 0.12.0 has no later name.
 const floorName = "unique"
+
+// helloNames are the features in this balancer's Hello. The last release refuses a Hello without floorName.
+var helloNames = append(feature.Announced(feature.Number), floorName)
 
 // refusesHello reports whether the sender is older than 0.7.0. Such a balancer would ignore parts of our messages, so
 // no task crosses the link to it or from it. A shared store keeps it out, but linked balancers may have separate stores.

@@ -53,7 +53,7 @@ func TestLink_PeerIsOlderThanTheFloor_ExchangesNoTasksUntilItIsUpgraded(t *testi
 			t.Errorf("the log names the cause %d times:\n%s", got, log.String())
 		}
 
-		converse(3, append(ofSix, "unique")) // as 0.11.0 does
+		converse(3, append(ofSix, "unique")) // as 0.12.0 does
 		if answers.Load() != 1 || tasks.Load() != 1 {
 			t.Errorf("the upgraded peer got %d answers and %d tasks", answers.Load(), tasks.Load())
 		}

@@ -59,7 +59,8 @@ func (rs *releases) take() (all []release) {
 }
 
 // Release deletes an object of Put as soon as need returns Unneeded, or at once if need is nil. It makes the first try
-// itself, even if ctx has ended. Run makes the others.
+// itself, even if ctx has ended. Run makes the others. Only this process has made the object and knows its key, so no
+// copy of the store of tasks releases it.
 func (p *Payloads) Release(ctx context.Context, b task.Blob, need func(context.Context) Need) {
 	if need == nil {
 		need = func(context.Context) Need { return Unneeded }

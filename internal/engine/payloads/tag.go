@@ -2,12 +2,9 @@ package payloads
 
 import (
 	"context"
-	"crypto/sha256"
-	"encoding/base32"
-	"sync/atomic"
+	"time"
 
 	"reparto/internal/core/task"
-	"reparto/internal/engine/dispatch"
 )
 
 // Several stores of tasks may use one blob store, by design or by mistake. Each knows only its own tasks, so each key has
@@ -21,32 +18,48 @@ const (
 	unknownTag = "UNKNOWN2"
 )
 
-// StoredTag returns Options.Tag for a store on a disk. place says where the store is, so that a copy of its files in
-// another place gets another tag. settings is first called when the tag is needed.
-func StoredTag(settings func() dispatch.SettingStore, place string) func(context.Context) (string, error) {
-	var known atomic.Pointer[string]
-	return func(ctx context.Context) (string, error) {
-		if tag := known.Load(); tag != nil {
-			return *tag, nil
-		}
-		random, err := dispatch.RandomSetting(ctx, settings(), task.BlobTag)
-		if err != nil {
-			return "", err
-		}
-		digest := sha256.Sum256(append([]byte(place), random...))
-		tag := base32.StdEncoding.EncodeToString(digest[:])[:tagLength]
-		known.Store(&tag)
-		return tag, nil
-	}
+// tagSource is a *Claim or a fixedTag.
+type tagSource interface {
+	// tags returns the tag for new objects, and the one that the store has retired last, as far as they are known.
+	tags() (present, retired string)
+	// refresh reads the tags from the store of tasks, where another balancer may have changed them. After a failure,
+	// they stay as they were.
+	refresh(ctx context.Context)
+	// look returns which objects the store owns now.
+	look(ctx context.Context) (ownership, error)
+	// run keeps the tag until ctx ends.
+	run(ctx context.Context)
 }
+
+// ownership says which objects a store of tasks may collect.
+type ownership struct {
+	tag      string
+	untagged bool          // also those without a tag
+	wait     time.Duration // it may delete none before this time has passed
+}
+
+func (o ownership) covers(k key) bool { return k.tag == o.tag || k.tag == "" && o.untagged }
+
+// fixedTag is the tag of a store that has no copies.
+type fixedTag string
+
+func (t fixedTag) tags() (present, retired string)         { return string(t), "" }
+func (t fixedTag) refresh(context.Context)                 {}
+func (t fixedTag) look(context.Context) (ownership, error) { return ownership{tag: string(t)}, nil }
+func (t fixedTag) run(context.Context)                     {}
 
 // Tag returns the tag for this store's new objects. A failing store does not hold calls up: their objects then belong to
 // no store.
 func (p *Payloads) Tag(ctx context.Context) string {
-	tag, err := p.opt.Tag(ctx)
-	if err != nil {
-		return unknownTag
+	if p.KnownTag() == unknownTag {
+		p.source.refresh(ctx)
 	}
+	return p.KnownTag()
+}
+
+// KnownTag is like Tag, but never asks the store of tasks.
+func (p *Payloads) KnownTag() string {
+	tag, _ := p.source.tags()
 	return tag
 }
 
@@ -64,15 +77,22 @@ func (p *Payloads) tagFor(ctx context.Context, r *Request) string {
 	return p.Tag(ctx)
 }
 
-// belongsTo reports whether an object is one of the store with this tag.
-func (p *Payloads) belongsTo(k key, tag string) bool {
-	return k.tag == tag || k.tag == "" && p.opt.OwnsUntagged
+// hasIssued reports whether a balancer of this store may have put the tag into a recent key.
+func (p *Payloads) hasIssued(ctx context.Context, tag string) bool {
+	isKnown := func() bool {
+		present, retired := p.source.tags()
+		return tag == present || tag == retired
+	}
+	if !isKnown() {
+		p.source.refresh(ctx)
+	}
+	return isKnown()
 }
 
 // MayStore returns a *task.InvalidError if another store would delete an upload that a stored task is to have.
 func (p *Payloads) MayStore(ctx context.Context, u task.Upload) error {
 	k, _ := parseKey(u.Key)
-	if k.tag == "" || k.tag == unknownTag || k.tag == p.Tag(ctx) {
+	if k.tag == "" || k.tag == unknownTag || p.hasIssued(ctx, k.tag) {
 		return nil
 	}
 	const problem = "was uploaded at a balancer with another store, which would delete it; upload it at this one"

@@ -1,7 +1,6 @@
 package payloads
 
 import (
-	"context"
 	"crypto/sha256"
 	"errors"
 	"slices"
@@ -34,17 +33,14 @@ func smallUpload(id string) Request {
 
 func TestCollect_ObjectsOfSeveralStores_DeletesOnlyItsOwn(t *testing.T) {
 	for name, c := range map[string]struct {
-		upgraded bool
-		options  CollectOptions
-		foreign  int64
-		left     []string
+		options CollectOptions
+		foreign int64
+		left    []string
 	}{
-		"new":      {foreign: 3, left: []string{"imported", "other", "recent", "unknown", "untagged"}},
-		"upgraded": {upgraded: true, foreign: 2, left: []string{"imported", "other", "recent", "unknown"}},
-		"foreign":  {options: CollectOptions{Foreign: true}, left: []string{"imported", "recent"}},
+		"new":     {foreign: 3, left: []string{"imported", "other", "recent", "unknown", "untagged"}},
+		"foreign": {options: CollectOptions{Foreign: true}, left: []string{"imported", "recent"}},
 	} {
 		p := open(t, "imported")
-		p.opt.OwnsUntagged = c.upgraded
 		day := time.Now().Add(-26 * time.Hour)
 		tags := map[string]string{
 			"own": memoryTag, "other": otherTag, "imported": otherTag, "unknown": unknownTag, "untagged": "",
@@ -106,18 +102,5 @@ func TestUpload_ReferenceWithAForgedTag_IsRefused(t *testing.T) {
 		if _, _, err := p.Upload(t.Context(), r); !errors.Is(err, want) {
 			t.Errorf("%q: %v, want %v", tag, err, want)
 		}
-	}
-}
-
-func TestUpload_StoreFails_GoesOnAndNothingIsCollected(t *testing.T) {
-	p := open(t)
-	failure := errors.New("the disk is full")
-	p.opt.Tag = func(context.Context) (string, error) { return "", failure }
-	u, _, err := p.Upload(t.Context(), smallUpload("t"))
-	if k, _ := parseKey(u.Key); err != nil || k.tag != unknownTag {
-		t.Errorf("the key is %s; error %v", u.Key, err)
-	}
-	if _, err := p.Collect(t.Context(), CollectOptions{}); !errors.Is(err, failure) {
-		t.Errorf("Collect: %v", err)
 	}
 }

@@ -19,6 +19,7 @@ const (
 	fenced       = "RP001" // error code of the function reparto.fence
 	lockTimeout  = "55P03"
 	cancelled    = "57014"
+	noPrivilege  = "42501"
 	serverFull   = "53300"
 	deadlock     = "40P01"
 	readOnly     = "25006"

@@ -78,7 +78,11 @@ func (m *matrix) checkBlobs() {
 	}
 	defer store.Close()
 	at := m.nodes[0].client
-	search := payloads.New(store, payloads.Options{Keep: time.Nanosecond, Tag: m.blobTag, Known: func(ctx context.Context, ids []string) (map[string]bool, error) {
+	tag, err := m.blobTag(m.t.Context())
+	if err != nil {
+		m.t.Fatal(err)
+	}
+	search := payloads.New(store, payloads.Options{Keep: time.Nanosecond, Tag: tag, Known: func(ctx context.Context, ids []string) (map[string]bool, error) {
 		known := map[string]bool{}
 		for _, id := range ids {
 			_, err := at.Get(ctx, id)

@@ -157,7 +157,7 @@ func TestGetServerInfo_ReturnsLimitsAndCounts(t *testing.T) {
 	}
 	got.Uptime, got.Time = nil, nil
 	want := &pb.GetServerInfoResponse{
-		Version: "v9", ContractVersions: []string{"reparto.v1"}, Features: feature.ForClients(feature.Number), GoVersion: runtime.Version(), ServerId: h.d.ID(), Workers: 1,
+		Version: "v9", ContractVersions: []string{"reparto.v1"}, Features: feature.Announced(feature.Number), GoVersion: runtime.Version(), ServerId: h.d.ID(), Workers: 1,
 		Limits: &pb.ServerLimits{
 			MaxPayloadBytes: 3 << 20, MaxMessageBytes: 16 << 20, MaxQueuedTasks: 123, MaxBytes: 1 << 30,
 			MaxFunctionQueuedTasks: 100_000, MaxFunctionQueuedBytes: 256 << 20,

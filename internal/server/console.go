@@ -10,13 +10,12 @@ import (
 	"reparto/internal/border/console"
 	"reparto/internal/border/httpport"
 	"reparto/internal/engine/dispatch"
-	"reparto/internal/engine/problem"
 )
 
 // newConsole returns the console, which makes its calls within this process.
 func (s *Server) newConsole() *console.Console {
 	o := console.Options{
-		Balancer: s.Addr().String(), Log: s.o.Log, TraceURL: s.o.HTTP.TraceURL, Sample: s.sample, Slots: s.dispatch.Slots, Health: s.consoleHealth,
+		Balancer: s.Addr().String(), Log: s.o.Log, TraceURL: s.o.HTTP.TraceURL, Sample: s.sample, Slots: s.dispatch.Slots,
 		CommandFlags: s.commandFlags,
 		TextPorts:    s.o.servesText(),
 		Connect: func(r *http.Request, token string) grpc.ClientConnInterface {
@@ -82,26 +81,4 @@ func addTotals(r *console.Reading, m *dispatch.Measure) {
 		t.Calls[dispatch.CallTimedOut] + t.Calls[dispatch.CallNotStarted]
 	r.RevivedFailed += t.RevivedFailed
 	r.RevivedExpired += t.RevivedExpired
-}
-
-// consoleHealth returns what the consoles of 0.11.0 show of this balancer.
-func (s *Server) consoleHealth() console.Health {
-	info := s.dispatch.Info()
-	h := console.Health{Draining: info.Draining}
-	if info.StoreError != nil {
-		h.StoreError = info.StoreError.Error()
-	}
-	for _, x := range info.Stalls {
-		h.Stalls = append(h.Stalls, console.Stall{Kind: string(x.Kind), Function: x.Function, Problem: x.Problem, Remedy: x.Remedy})
-	}
-	if err := s.LinkError(); err != nil {
-		h.LinkError = err.Error()
-	}
-	facts, _ := s.dispatch.Problems().List()
-	for _, f := range facts {
-		if f.Kind == problem.NoWorker || f.Kind == problem.Stranded {
-			h.Unserved = append(h.Unserved, f.Function)
-		}
-	}
-	return h
 }

@@ -51,8 +51,6 @@ type Options struct {
 	// Slots returns the number of all slots and of the free ones. It is called concurrently.
 	// Default: the overview shows no number.
 	Slots func() (all, free int)
-	// Health is what the consoles of 0.11.0 show of this balancer. It is called concurrently. Default: no problem.
-	Health func() Health
 	// Others are the balancers that share the store, for their charts and slots. Default: none.
 	Others mail.Carrier
 	// Sessions is their store, so that a sign-in is valid at all of them. Default: it is valid here.

@@ -19,27 +19,12 @@ type recentQuestion struct {
 	Range    timeRange
 }
 
-// Health is what the consoles of 0.11.0 ask of another balancer, since they have no list of problems.
-type Health struct {
-	StoreError, LinkError string  `json:",omitempty"`
-	Draining              bool    `json:",omitempty"`
-	Stalls                []Stall `json:",omitempty"`
-	// Unserved becomes recent.Unserved.
-	Unserved []string `json:"-"`
-}
-
-// Stall is a reason why a balancer can't make progress. Function is empty if it concerns any.
-type Stall struct{ Kind, Function, Problem, Remedy string }
-
 // recent is what pages show of a balancer beside the responses of calls. It travels as JSON.
 type recent struct {
 	// Points has the values of each step of the range, the latest first; nil where they are unknown.
 	Points           [][]float64
 	Slots, FreeSlots int
 	Tallies          map[string]tally `json:",omitempty"` // see history.tallies
-	// Only 0.11.0 reads these. Unserved are some functions that have queued tasks there, and no worker.
-	Health   Health
-	Unserved []string `json:",omitempty"`
 
 	balancer string
 }
@@ -61,12 +46,7 @@ func (c *Console) answerRecent(_ context.Context, q recentQuestion) (recent, err
 	if q.Range < 0 || int(q.Range) >= len(timeRanges) {
 		return recent{}, fmt.Errorf("this balancer has no range %d", q.Range)
 	}
-	r := c.ownRecent(q)
-	if c.o.Health != nil {
-		r.Health = c.o.Health()
-		r.Unserved = r.Health.Unserved
-	}
-	return r, nil
+	return c.ownRecent(q), nil
 }
 
 // recents returns the recent numbers of the balancers that the page covers, this one first, and the

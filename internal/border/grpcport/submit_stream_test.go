@@ -24,7 +24,7 @@ import (
 func TestSubmitStream_FirstFrame_HasLimits(t *testing.T) {
 	h := servePort(t, dispatch.Options{MaxPayload: 1000, MaxTimeout: time.Hour}, api.Options{MaxMessage: 9999}, Options{MaxInFlight: 77})
 	want := &pb.ClientLimits{MaxPayloadBytes: 1000, MaxMessageBytes: 9999, MaxFrameTasks: 256, MaxInFlight: 77,
-		ServerId: h.d.ID(), MaxTimeoutMs: 3_600_000, HeartbeatIntervalMs: 10_000, AnswersHeartbeats: true, Features: feature.ForClients(feature.Number)}
+		ServerId: h.d.ID(), MaxTimeoutMs: 3_600_000, HeartbeatIntervalMs: 10_000, AnswersHeartbeats: true, Features: feature.Announced(feature.Number)}
 	if got := h.client().limits; !proto.Equal(got, want) {
 		t.Errorf("limits %v, want %v", got, want)
 	}

@@ -122,6 +122,6 @@ func (s *taskService) clientLimits(ctx context.Context) *pb.ClientLimits {
 		MaxPayloadBytes: int64(s.limits.MaxPayload), MaxMessageBytes: int64(s.maxMessage),
 		MaxFrameTasks: dispatch.MaxFrameTasks, MaxInFlight: int32(s.opt.MaxInFlight), ServerId: s.serverID, AnswersHeartbeats: true,
 		MaxTimeoutMs: s.limits.MaxTimeout.Milliseconds(), HeartbeatIntervalMs: s.limits.Heartbeat.Milliseconds(),
-		Features: feature.ForClients(s.Release(ctx)),
+		Features: feature.Announced(s.Release(ctx)),
 	}
 }

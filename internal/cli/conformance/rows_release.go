@@ -68,7 +68,7 @@ func workerAwaitsUpgrade(x *scene) {
 
 	x.cut()
 	s := x.registration() // as if a proxy had passed the question and the stream to different balancers
-	s.ack.Features = strings.Fields(oldFeatures)
+	s.ack.Features = oldFeatures
 	unwanted := x.task(quick)
 	s.acceptWith(&pb.WorkResponse{AssignTasks: []*pb.AssignTask{unwanted}})
 	s = x.registration()

@@ -54,19 +54,15 @@ func (h servingHealth) Check(context.Context, *healthpb.HealthCheckRequest) (*he
 	return &healthpb.HealthCheckResponse{Status: healthpb.HealthCheckResponse_SERVING}, nil
 }
 
-// oldFeatures are the names that a balancer of 0.11.0 announces.
-const oldFeatures = `blobs callbacks cluster-counts keys linger task-filters extended-cron cluster-limits key-patterns
-	cluster-views after failed-retention key-filter task-order output keep-paused function-defaults debounce-max
-	dependents error-types age keep-first manual steps reschedule signals clean-up omit-result retry-from failed-steps
-	step-keys receive-any wait-order begin-again drop-signal unique repair balancing forward`
+// oldFeatures are the names that a balancer of the last release announces.
+var oldFeatures = feature.Announced(feature.Number - 1)
 
 // features returns what the balancer announces. Any goroutine may call it.
 func (b *balancer) features() []string {
-	names := strings.Fields(oldFeatures)
 	if b.old.Load() {
-		return names
+		return oldFeatures
 	}
-	return append(names, feature.Release)
+	return feature.Announced(feature.Number)
 }
 
 // featureAdmin is an AdminService that has only GetServerInfo.

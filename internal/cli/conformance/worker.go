@@ -111,7 +111,7 @@ type session struct {
 func (x *scene) registration() *session {
 	s := &session{stream: next(x, "a Work stream", &x.balancer.workers), results: map[uint64]*pb.TaskResult{}, output: map[uint64][]*pb.OutputItem{}, ack: &pb.Ack{
 		WorkerId: workerID, SessionId: "session", ServerId: "first", HeartbeatIntervalMs: distantMs, AcknowledgesResults: true,
-		Snoozes: true, Saves: true, Journals: true, Features: x.balancer.features(),
+		Journals: true, Features: x.balancer.features(),
 		ReconnectWindowMs: 1000, ClaimWindowMs: 400, // short, so that the worker's backoff is
 		Limits: &pb.WorkerLimits{MaxPayloadBytes: 3 << 20, MaxMessageBytes: 16 << 20, MaxFrameTasks: 256},
 	}}

@@ -17,7 +17,7 @@ func (r *Router) RetryTask(ctx context.Context, id string, opt dispatch.RetryOpt
 	q := request{
 		Retry: id, UnlessOutdated: opt.UnlessOutdated, From: opt.From, Delay: opt.Delay,
 		RepeatFailed: opt.Repeat.All, RepeatSteps: opt.Repeat.Steps, DropSignal: opt.DropSignal,
-		KeepFailures: opt.From != "", NoRepeats: opt.Limits.NoRepeats, NoUndone: opt.Limits.NoUndone,
+		NoRepeats: opt.Limits.NoRepeats, NoUndone: opt.Limits.NoUndone,
 	}
 	t, err := r.retryHere(ctx, q) // before the time limit begins, since it may read a large run
 	limited, cancel := context.WithTimeout(ctx, r.opt.AnswerLimit)
@@ -58,9 +58,6 @@ func (r *Router) retryElsewhere(ctx, limited context.Context, q request) (*task.
 	}
 	// retryHere has checked the limits. Only a retry from a name could repeat what the task has saved since then.
 	q.NoRepeats = q.NoRepeats && q.From != ""
-	if q.KeepFailures || q.NoRepeats {
-		q.Retry, q.Repair = "", q.Retry
-	}
 	return r.change(ctx, limited, journal, t, q)
 }
 

@@ -20,10 +20,10 @@ func TestStart_BesideTheLastRelease_AcceptsOnlyItsOwnProcessUntilThatHasGone(t *
 	_, err := postgres.Migrate(t.Context(), url, postgres.MigrateOptions{})
 	check(t, err)
 	db := connect(t, url)
-	const lastRelease = "(-5394509::bigint << 40) + 11" // the number of a process of 0.11.0
+	const lastRelease = "1234" // the number of its process
 	db.execute(`SELECT pg_advisory_lock_shared(` + lastRelease + `);
-INSERT INTO reparto.journal (name, epoch, beat, holder, holder_name, address, build, since)
-VALUES ('old', 1, 1, ` + lastRelease + `, 'old', '', 'embedded', now())`)
+INSERT INTO reparto.journal (name, epoch, beat, holder, holder_name, address, build, since, generation, generation_of)
+SELECT 'old', 1, 1, ` + lastRelease + `, 'old', '', 'embedded', now(), reads_from, ` + lastRelease + ` FROM reparto.meta`)
 	address := testkit.FreePort(t)
 	b := start(t, reparto.Options{Store: url, Listen: address})
 	work(t, b, doubling)

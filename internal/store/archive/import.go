@@ -54,7 +54,7 @@ func Import(ctx context.Context, to Target, r io.Reader, progress func(Counts)) 
 		if err != nil {
 			return i.counts, i.damaged(began, err)
 		}
-		if c.Setting == nil || isCopied(c.Setting.Kind) { // 0.11.0 exports the kinds that it does not know
+		if c.Setting == nil || isCopied(c.Setting.Kind) { // an earlier release exports the kinds that it does not know
 			if err := b.add(ctx, c); err != nil {
 				return i.counts, err
 			}

@@ -12,26 +12,39 @@ import (
 	"reparto/internal/store/storetest"
 )
 
-// forgedBalancer takes and gives back journals with the statements of a release that notes no generation.
+// forgedBalancer takes and gives back journals with the statements of an earlier release.
 type forgedBalancer struct {
 	name, build string
 	holder      int64
+	generation  int // 0: the release notes none
 }
 
+// holderPrefix begins the numbers of the processes of 0.10.0 and 0.11.0.
+const holderPrefix = -0x52504d << 40
+
 var (
-	releaseSeven  = forgedBalancer{"seven", "v0.7.0", -0x1234_5678_9abc_def0}
-	releaseTen    = forgedBalancer{"ten", "v0.10.0", holderPrefix<<holderRandomBits + 10}
-	releaseEleven = forgedBalancer{"eleven", "v0.11.0", holderPrefix<<holderRandomBits + 11}
+	releaseSeven  = forgedBalancer{"seven", "v0.7.0", -0x1234_5678_9abc_def0, 0}
+	releaseTen    = forgedBalancer{"ten", "v0.10.0", holderPrefix + 10, 0}
+	releaseEleven = forgedBalancer{"eleven", "v0.11.0", holderPrefix + 11, 0}
+	lastRelease   = forgedBalancer{"last", "embedded", 1234, oldestNeighbour}
 )
 
 func (f forgedBalancer) create() string {
-	return fmt.Sprintf(`INSERT INTO reparto.journal (name, epoch, beat, holder, holder_name, address, build, since)
-VALUES ('%[1]s', 1, 1, %[2]d, '%[1]s', '', '%[3]s', now())`, f.name, f.holder, f.build)
+	columns, values := "", ""
+	if f.generation != 0 {
+		columns, values = ", generation, generation_of", fmt.Sprintf(", %d, %d", f.generation, f.holder)
+	}
+	return fmt.Sprintf(`INSERT INTO reparto.journal (name, epoch, beat, holder, holder_name, address, build, since%[4]s)
+VALUES ('%[1]s', 1, 1, %[2]d, '%[1]s', '', '%[3]s', now()%[5]s)`, f.name, f.holder, f.build, columns, values)
 }
 
 func (f forgedBalancer) adoptAll() string {
-	return fmt.Sprintf("UPDATE reparto.journal SET epoch = epoch + 1, holder = %d, holder_name = '%s', build = '%s'",
+	adopt := fmt.Sprintf("UPDATE reparto.journal SET epoch = epoch + 1, holder = %d, holder_name = '%s', build = '%s'",
 		f.holder, f.name, f.build)
+	if f.generation != 0 {
+		adopt += fmt.Sprintf(", generation = %d, generation_of = %d", f.generation, f.holder)
+	}
+	return adopt
 }
 
 func (f forgedBalancer) release() string {
@@ -97,40 +110,76 @@ func TestMigrate_BalancerBelowTheFloorIsCutOff_FencesIt(t *testing.T) {
 		if ask(t, conn, fmt.Sprint(mayWrite, " OR holder = ", old.holder)) != "0" {
 			t.Errorf("%s still holds its journal", old.name)
 		}
-		wantRefusal(t, conn, old.adoptAll(), 11)
-		wantRefusal(t, conn, old.create(), 11)
+		wantRefusal(t, conn, old.adoptAll(), oldestNeighbour)
+		wantRefusal(t, conn, old.create(), oldestNeighbour)
 		s := open(t, url, old.name)
 		storetest.Write(t, s, storetest.Later(storetest.Full("t", task.Succeeded), task.Queued))
 		wantFloor(t, s, record.Generation)
 	}
 }
 
-func TestFloor_LastReleaseLeaves_RisesAndKeepsItOut(t *testing.T) {
+func TestFloor_ReleaseBeforeTheLastIsConnected_IsNamedAndKeptOutOnceItHasGone(t *testing.T) {
 	t.Parallel()
 	url := ofVersion(t, 10)
 	old := releaseEleven.connect(t, url)
 	run(t, old, releaseEleven.adoptAll())
 
-	s := open(t, url, "new")
-	wantFloor(t, s, 11)
-	closeStore(t, s)
-	run(t, old, releaseEleven.adoptAll()) // one of these journals has the note of the new balancer
-	run(t, old, "DELETE FROM reparto.journal WHERE generation IS NULL")
-	s = open(t, url, "new")
-	wantFloor(t, s, 11)
+	_, migrateErr := Migrate(t.Context(), url, MigrateOptions{})
+	_, openErr := Open(t.Context(), url, Options{Node: "new", Migrate: true})
 
+	want := fmt.Sprintf("balancers older than 0.%d.0 use the database: eleven (v0.11.0)", oldestNeighbour)
+	for _, err := range []error{migrateErr, openErr} {
+		if err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want %q", err, want)
+		}
+	}
+	run(t, old, releaseEleven.adoptAll()) // it can still restart
 	run(t, old, releaseEleven.release())
+	_, err := Migrate(t.Context(), url, MigrateOptions{})
+	check(t, err)
+	wantRefusal(t, old, releaseEleven.create(), oldestNeighbour)
+}
+
+func TestOpen_TablesAreCompleteAndAnOlderBalancerIsConnected_NamesIt(t *testing.T) {
+	t.Parallel()
+	url := ofVersion(t, 10)
+	_, err := Migrate(t.Context(), url, MigrateOptions{})
+	check(t, err)
+	old := releaseEleven.connect(t, url)
+	run(t, old, "UPDATE reparto.meta SET reads_from = 11; "+releaseEleven.create()) // as the migration of 0.12.0 leaves it
+
+	_, err = Open(t.Context(), url, Options{Node: "new"})
+
+	if err == nil || !strings.Contains(err.Error(), "use the database: eleven") {
+		t.Errorf("got %v", err)
+	}
+}
+
+func TestFloor_LastReleaseLeaves_RisesAndKeepsItOut(t *testing.T) {
+	t.Parallel()
+	url := ofVersion(t, 11)
+	old := lastRelease.connect(t, url)
+	run(t, old, lastRelease.adoptAll())
+
+	s := open(t, url, "new")
+	wantFloor(t, s, oldestNeighbour)
+	closeStore(t, s)
+	run(t, old, lastRelease.adoptAll())
+	s = open(t, url, "new")
+	wantFloor(t, s, oldestNeighbour)
+
+	run(t, old, lastRelease.release())
 	wantFloor(t, s, record.Generation)
-	wantRefusal(t, old, releaseEleven.create(), record.Generation)
-	wantRefusal(t, old, releaseEleven.adoptAll(), record.Generation)
+	wantRefusal(t, old, lastRelease.create(), record.Generation)
+	wantRefusal(t, old, lastRelease.adoptAll(), record.Generation)
 }
 
 func TestFloor_LastReleaseIsKilled_RisesAfterTheAdoption(t *testing.T) {
 	t.Parallel()
-	url := ofVersion(t, 10)
-	execute(t, url, releaseEleven.adoptAll())
+	url := ofVersion(t, 11)
+	execute(t, url, lastRelease.adoptAll())
 	s := open(t, url, "new")
-	wantFloor(t, s, 11)
+	wantFloor(t, s, oldestNeighbour)
 
 	journals, err := s.Beat(t.Context())
 	check(t, err)
@@ -145,13 +194,13 @@ func TestFloor_LastReleaseIsJustTakingAJournal_DoesNotRise(t *testing.T) {
 	url := ofVersion(t, 10)
 	_, err := Migrate(t.Context(), url, MigrateOptions{})
 	check(t, err)
-	old := releaseEleven.connect(t, url)
-	run(t, old, "BEGIN; "+releaseEleven.create())
+	old := lastRelease.connect(t, url)
+	run(t, old, "BEGIN; "+lastRelease.create())
 
 	s := open(t, url, "new")
-	wantFloor(t, s, 11)
+	wantFloor(t, s, oldestNeighbour)
 	run(t, old, "COMMIT")
-	wantFloor(t, s, 11)
+	wantFloor(t, s, oldestNeighbour)
 }
 
 func TestOpen_NoOlderBalancer_HasItsOwnFloorBeforeTheFirstBeat(t *testing.T) {

@@ -13,14 +13,8 @@ var replacedIndexes = []string{
 	"reparto.task_by_state", "reparto.task_by_state_enqueued",
 }
 
-// clearReplaced clears the flags by which 0.11.0 knows that the tables have replacedIndexes.
-const clearReplaced = "UPDATE reparto.meta SET grouped = false, manual_indexed = false, plain_indexed = false"
-
 // dropReplaced drops them beside the writes. All other indexes must be complete.
 func dropReplaced(ctx context.Context, conn *pgx.Conn) error {
-	if _, err := conn.Exec(ctx, clearReplaced); err != nil {
-		return err
-	}
 	for _, name := range replacedIndexes {
 		if _, err := conn.Exec(ctx, "DROP INDEX CONCURRENTLY IF EXISTS "+name); err != nil {
 			return err
@@ -31,5 +25,5 @@ func dropReplaced(ctx context.Context, conn *pgx.Conn) error {
 
 // replaceIndexesAtOnce returns the statements for tables that their transaction has just created.
 func replaceIndexesAtOnce() string {
-	return addPhasesAtOnce() + clearReplaced + "; DROP INDEX " + strings.Join(replacedIndexes, ", ") + ";"
+	return addPhasesAtOnce() + "DROP INDEX " + strings.Join(replacedIndexes, ", ") + ";"
 }

@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 
 	"reparto/internal/wire/argument"
@@ -23,7 +22,7 @@ func SubmitJSON[Out any](ctx context.Context, c *Client, t Task, in any) (out Ou
 	if err != nil {
 		return out, err
 	}
-	if err := json.Unmarshal(got.Result, &out); err != nil {
+	if err := argument.Decode(got.Result, &out); err != nil {
 		return out, fmt.Errorf("decode the result of task %s: %w", got.TaskID, err)
 	}
 	return out, nil

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"crypto/sha256"
-	"encoding/json"
 	"fmt"
 	"io"
 	"strings"
@@ -12,6 +11,7 @@ import (
 	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/blob/transfer"
+	"reparto/internal/wire/argument"
 	"reparto/internal/wire/stopped"
 )
 
@@ -55,7 +55,7 @@ func InputsJSON[T any](t Task) ([]T, error) {
 		if f := in.Failure; f != nil {
 			return nil, Fail(string(reason.DependencyFailed), fmt.Errorf("the input %s has no result: it is %s: %s", in.ID, f.State, f.Reason))
 		}
-		if err := json.Unmarshal(in.Result, &values[i]); err != nil {
+		if err := argument.Decode(in.Result, &values[i]); err != nil {
 			return nil, Fail(string(reason.InvalidPayload), fmt.Errorf("the input %s: %w", in.ID, err))
 		}
 	}

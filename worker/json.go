@@ -3,9 +3,11 @@ package worker
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"reflect"
 
 	"reparto/gen/reason"
+	"reparto/internal/wire/argument"
 	"reparto/worker/internal/failure"
 	"reparto/worker/internal/steps"
 )
@@ -17,12 +19,18 @@ import (
 // Handler. client.SubmitJSON is the counterpart for clients. If In is any, or a struct without
 // fields, the payload may be empty.
 //
+// JSON panics if an Out can hold a struct with only unexported fields, whose data the result would lose.
+//
 //	worker.Handlers{"resize": worker.JSON(func(ctx context.Context, t worker.Task, in Image) (Thumb, error) { … })}
 func JSON[In, Out any](f func(ctx context.Context, t Task, in In) (Out, error)) Handler {
+	if err := argument.Check[*Out](); err != nil {
+		panic(fmt.Sprintf("worker: a handler can't return a %v: %v", reflect.TypeFor[Out](), err))
+	}
+	needsAddress := argument.Check[Out]() != nil // a method with a pointer receiver encodes a part of it
 	optional := needsNoValue(reflect.TypeFor[In]())
 	return func(ctx context.Context, t Task) ([]byte, error) {
 		var in In
-		if err := json.Unmarshal(t.Payload, &in); err != nil && !(optional && len(t.Payload) == 0) {
+		if err := argument.Decode(t.Payload, &in); err != nil && !(optional && len(t.Payload) == 0) {
 			misfit := steps.Misfit[In](err) + ": the payload does not fit the handler's type"
 			invalid := failure.Error{Reason: string(reason.InvalidPayload), Misfit: misfit}
 			if steps.RunIn(ctx).HasHistory() { // other code has read this payload before
@@ -33,6 +41,9 @@ func JSON[In, Out any](f func(ctx context.Context, t Task, in In) (Out, error)) 
 		out, err := f(ctx, t, in)
 		if err != nil {
 			return nil, err
+		}
+		if needsAddress {
+			return json.Marshal(new(out))
 		}
 		return json.Marshal(out)
 	}

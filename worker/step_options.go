@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -57,7 +58,12 @@ func step[T any](ctx context.Context, name string, o StepOptions, f func(context
 		return zero, err
 	}
 	var decoded *T // of a value that is new
+	var unsavable error
 	saved, err := run.Step(ctx, name, steps.Options(o), func(ctx context.Context) (encoded []byte, _ error) {
+		unsavable = steps.CheckSavable[T](ctx, run, name) // here, so that a saved value still replays
+		if unsavable != nil {
+			return nil, unsavable
+		}
 		value, err := f(ctx)
 		if err != nil {
 			return nil, err
@@ -66,7 +72,7 @@ func step[T any](ctx context.Context, name string, o StepOptions, f func(context
 		return encoded, err
 	})
 	if err != nil {
-		return zero, err
+		return zero, cmp.Or(unsavable, err)
 	}
 	if decoded != nil {
 		return *decoded, nil

@@ -31,6 +31,8 @@ type StepError = steps.Error
 // The value is saved as JSON, and Step returns what that decodes to, also the first time. The worker
 // warns once if that differs, as with an unexported field. f runs again if the worker dies before saving.
 //
+// If a T can hold a struct with only unexported fields, f is not called, and the attempt fails as described next.
+//
 // If the saved value is no T, as after a deploy, the attempt fails with STEP_VALUE_INVALID whatever the handler
 // returns, and its later calls return ErrSuspended. A job is retried, so a rollback lets it finish.
 //
@@ -57,6 +59,9 @@ func Checkpoint[T any](ctx context.Context, name string, value T) error {
 	if err != nil {
 		return err
 	}
+	if err := steps.CheckSavable[T](ctx, run, name); err != nil {
+		return err
+	}
 	encoded, _, err := steps.Encode(run, name, value)
 	if err != nil {
 		return err
@@ -74,7 +79,7 @@ func Saved[T any](ctx context.Context, name string) (zero T, _ error) {
 	if saved, ok := run.Saved(name); ok {
 		return steps.Read[T](ctx, run, name, saved)
 	}
-	return zero, nil
+	return zero, steps.CheckSavable[T](ctx, run, name) // before the work that the checkpoint would record
 }
 
 // Sleep returns nil once d has passed since the task first called it with this name, and until then

@@ -19,7 +19,6 @@ package typed
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
 	"reflect"
 
@@ -112,7 +111,7 @@ func (f Function[In, Out]) Result(o client.Outcome, err error) (Out, error) {
 	if len(o.Result) == 0 && isEmpty(out) { // a handler in another language has returned nothing
 		return none, nil
 	}
-	if err := json.Unmarshal(o.Result, &out); err != nil {
+	if err := argument.Decode(o.Result, &out); err != nil {
 		return none, fmt.Errorf("decode the result of task %s as that of %s: %w", o.TaskID, f.name, err)
 	}
 	return out, nil

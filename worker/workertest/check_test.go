@@ -69,7 +69,7 @@ func TestCheckReplay_FaultyHandler_FailsWithTheNameOfTheCall(t *testing.T) {
 			return errors.Join(err, worker.Checkpoint(ctx, "count", count+1))
 		}),
 		`"receipt": a value changes`: asHandler(func(ctx context.Context) error {
-			return step(ctx, "receipt", struct{ id int }{1}, nil)
+			return step(ctx, "receipt", struct{ Total, id int }{1, 1}, nil)
 		}),
 		`skips the step "release"`: asHandler(func(ctx context.Context) error {
 			if err := step(ctx, "charge", 1, errDeclined); err != errDeclined { //nolint:errorlint // the fault

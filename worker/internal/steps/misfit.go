@@ -8,6 +8,8 @@ import (
 	"reflect"
 	"strconv"
 	"strings"
+
+	"reparto/internal/wire/argument"
 )
 
 // Misfit describes, for the log, the error from decoding a T. Unlike the text of err, it quotes neither the value nor
@@ -15,6 +17,9 @@ import (
 func Misfit[T any](err error) string {
 	if shape, ok := errors.AsType[shapeError](err); ok {
 		return string(shape)
+	}
+	if argument.IsHidden(err) {
+		return err.Error()
 	}
 	if wrong, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
 		bare := json.UnmarshalTypeError{Type: wrong.Type}

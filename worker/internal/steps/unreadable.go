@@ -9,6 +9,7 @@ import (
 	"fmt"
 
 	"reparto/gen/reason"
+	"reparto/internal/wire/argument"
 	"reparto/worker/internal/failure"
 )
 
@@ -29,8 +30,28 @@ func Read[T any](ctx context.Context, r *Run, name string, saved []byte) (T, err
 // attempt then fails whatever the handler returns. Steps that are already running may finish, and new steps return
 // ErrSuspended. `problem` goes into the log, so it must not quote the value.
 func (r *Run) Unreadable(ctx context.Context, name, problem string) error {
+	return r.refuseValue(ctx, fmt.Sprint(problem, ": ", unreadableAdvice), Warning{
+		Name: name, Detail: problem, Always: true,
+		Message: "the handler can't read what its run has saved, so the attempt ends: " + unreadableAdvice,
+	})
+}
+
+// CheckSavable is called before a T is made or saved. If JSON would lose its data, the attempt fails as after
+// Unreadable. So the handler can't take that for a failure of the work, and a job continues once its type is mended.
+func CheckSavable[T any](ctx context.Context, r *Run, name string) error {
+	err := argument.Check[*T]()
+	if err == nil {
+		return nil
+	}
+	return r.refuseValue(ctx, "the value can't be saved: "+err.Error(), Warning{
+		Name: name, Detail: err.Error(), Message: "the handler can't save a value of this type, so the attempt ends",
+	})
+}
+
+// refuseValue fails the attempt with STEP_VALUE_INVALID and this message, and logs the warning.
+func (r *Run) refuseValue(ctx context.Context, message string, w Warning) error {
 	why := string(reason.StepValueInvalid)
-	err := failure.Wrap(&Error{name, why, fmt.Sprint(problem, ": ", unreadableAdvice)},
+	err := failure.Wrap(&Error{w.Name, why, message},
 		failure.Error{Reason: why, Type: new(failure.StepErrorType), Unreadable: true})
 	outer, _ := ctx.Value(callKey{}).(*call)
 	r.mu.Lock()
@@ -40,8 +61,7 @@ func (r *Run) Unreadable(ctx context.Context, name, problem string) error {
 		r.unreadable = err
 		r.stop(err)
 		r.order.Close()
-		r.host.Warn(Warning{Name: name, Detail: problem, Always: true,
-			Message: "the handler can't read what its run has saved, so the attempt ends: " + unreadableAdvice})
+		r.host.Warn(w)
 	}
 	return err
 }

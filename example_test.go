@@ -27,7 +27,7 @@ func Example() {
 		panic(err)
 	}
 	defer b.Close()
-	go b.Work(ctx, Greet.Handlers(greet), worker.Options{Slots: 16}) //nolint:errcheck // Work logs its error
+	go b.Work(ctx, Greet.Handlers(greet)) //nolint:errcheck // Work logs its error
 
 	id, err := Greet.Enqueue(ctx, b.Client(), "Ada")
 	if err != nil {

@@ -10,6 +10,7 @@ import (
 
 	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
+	"reparto/internal/wire/optional"
 )
 
 // Filter selects enqueued tasks. A task must match every field that is set.
@@ -109,14 +110,16 @@ type BulkResult struct {
 // CancelTasks cancels all tasks without an outcome that the filter selects. The filter must
 // not be empty. CancelTasks blocks until all are cancelled, which takes a call for every
 // 10,000 tasks. If one fails, the result still counts the tasks of the earlier ones.
-func (c *Client) CancelTasks(ctx context.Context, f Filter, o BulkOptions) (BulkResult, error) {
+func (c *Client) CancelTasks(ctx context.Context, f Filter, options ...BulkOptions) (BulkResult, error) {
+	o := optional.Merge(options)
 	return bulk(f, func(f *pb.TaskFilter, token string) (bulkResponse, error) {
 		return callWithRetry(ctx, c, "", c.tasks.CancelTasks, &pb.CancelTasksRequest{Filter: f, DryRun: o.DryRun, PageToken: token})
 	})
 }
 
 // RetryTasks is like CancelTasks, but retries the failed, cancelled and expired tasks.
-func (c *Client) RetryTasks(ctx context.Context, f Filter, o BulkOptions) (BulkResult, error) {
+func (c *Client) RetryTasks(ctx context.Context, f Filter, options ...BulkOptions) (BulkResult, error) {
+	o := optional.Merge(options)
 	return bulk(f, func(f *pb.TaskFilter, token string) (bulkResponse, error) {
 		return callWithRetry(ctx, c, "", c.tasks.RetryTasks, &pb.RetryTasksRequest{Filter: f, IncludeDependents: o.Dependents, DryRun: o.DryRun, PageToken: token})
 	})
@@ -124,7 +127,8 @@ func (c *Client) RetryTasks(ctx context.Context, f Filter, o BulkOptions) (BulkR
 
 // DeleteTasks is like CancelTasks, but deletes the tasks that have their outcome; see DeleteTask.
 // It logs a warning if the filter selects only unfinished tasks.
-func (c *Client) DeleteTasks(ctx context.Context, f Filter, o BulkOptions) (BulkResult, error) {
+func (c *Client) DeleteTasks(ctx context.Context, f Filter, options ...BulkOptions) (BulkResult, error) {
+	o := optional.Merge(options)
 	result, err := bulk(f, func(f *pb.TaskFilter, token string) (bulkResponse, error) {
 		return callWithRetry(ctx, c, "", c.tasks.DeleteTasks, &pb.DeleteTasksRequest{Filter: f, DryRun: o.DryRun, PageToken: token})
 	})

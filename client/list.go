@@ -10,6 +10,7 @@ import (
 	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/wire/convert"
+	"reparto/internal/wire/optional"
 	"reparto/internal/wire/paging"
 )
 
@@ -52,7 +53,10 @@ type PageOptions struct {
 
 // ListPage returns one page of a listing, and the token of the next one, which is empty after the
 // last. The balancer reads a limited number of tasks for a page, so even an empty one may have a next.
-func (c *Client) ListPage(ctx context.Context, f Filter, o PageOptions) (tasks []TaskInfo, next string, err error) {
+func (c *Client) ListPage(
+	ctx context.Context, f Filter, options ...PageOptions,
+) (tasks []TaskInfo, next string, err error) {
+	o := optional.Merge(options)
 	filter, err := f.wire()
 	if err != nil {
 		return nil, "", err

@@ -10,6 +10,7 @@ import (
 	"reparto/client/internal/retry"
 	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
+	"reparto/internal/wire/optional"
 )
 
 // OutputKind is the kind of an OutputItem.
@@ -74,7 +75,8 @@ type Progress struct {
 // If the connection breaks or the balancer restarts, Output continues where it was, and only ctx
 // limits that. No item comes twice. An error is an *Error and ends the loop: its reason is
 // TASK_NOT_FOUND if there is no such task.
-func (c *Client) Output(ctx context.Context, id string, o OutputOptions) iter.Seq2[OutputItem, error] {
+func (c *Client) Output(ctx context.Context, id string, options ...OutputOptions) iter.Seq2[OutputItem, error] {
+	o := optional.Merge(options)
 	return func(yield func(OutputItem, error) bool) {
 		req, err := o.request(id)
 		if c.isClosed() {

@@ -6,6 +6,7 @@ import (
 
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/wire/convert"
+	"reparto/internal/wire/optional"
 )
 
 // NewTime says when a task should run instead. The zero value means now.
@@ -47,7 +48,10 @@ type RescheduleOptions struct {
 
 // RescheduleTasks is like CancelTasks, but gives the scheduled tasks a new time. BulkResult.Refused
 // counts those for which Reschedule would return an error.
-func (c *Client) RescheduleTasks(ctx context.Context, f Filter, to NewTime, o RescheduleOptions) (BulkResult, error) {
+func (c *Client) RescheduleTasks(
+	ctx context.Context, f Filter, to NewTime, options ...RescheduleOptions,
+) (BulkResult, error) {
+	o := optional.Merge(options)
 	return bulk(f, func(f *pb.TaskFilter, token string) (bulkResponse, error) {
 		return callWithRetry(ctx, c, "", c.tasks.RescheduleTasks, &pb.RescheduleTasksRequest{
 			Filter: f, DryRun: o.DryRun, RetriesOnly: o.RetriesOnly, PageToken: token,

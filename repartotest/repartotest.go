@@ -26,6 +26,7 @@ import (
 	"reparto/internal/border/grpcport"
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/store/memory"
+	"reparto/internal/wire/optional"
 	"reparto/worker"
 )
 
@@ -94,9 +95,10 @@ func (b *Balancer) Client(opts ...client.Option) *client.Client {
 
 // Work starts a worker that runs until the test ends, and returns once the balancer has
 // accepted it. If the balancer rejects it, or h or o is invalid, Work ends the test. When
-// the test ends, running handlers have o.DrainTimeout (0: 5 s) to return; if they don't,
+// the test ends, running handlers have DrainTimeout (0: 5 s) to return; if they don't,
 // the test fails.
-func (b *Balancer) Work(h worker.Handlers, o worker.Options) {
+func (b *Balancer) Work(h worker.Handlers, options ...worker.Options) {
+	o := optional.Merge(options)
 	b.t.Helper()
 	conn, err := grpc.NewClient(b.ports.target(), append(worker.DialOptions(nil), b.ports.dialer)...)
 	if err != nil {

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc"
 
 	"reparto/internal/wire/addresses"
+	"reparto/internal/wire/optional"
 )
 
 // Balancers are all balancers behind one name, such as a headless service of Kubernetes.
@@ -27,13 +28,13 @@ type Balancers struct {
 }
 
 // RunAll calls Run for each address of the balancers, also for those that they get later. The
-// worker has the same ID at all of them, and o.Slots for each. A balancer that restarts at another
-// address keeps its running tasks. o.OnRegistered may be called concurrently.
+// worker has the same ID at all of them, and Options.Slots for each. A balancer that restarts at another
+// address keeps its running tasks. OnRegistered may be called concurrently.
 //
 // If one Run returns because of an error or an operator, the others finish their tasks. RunAll
 // returns when all have, with their errors.
-func RunAll(ctx context.Context, b Balancers, h Handlers, o Options) error {
-	o, err := o.complete(h)
+func RunAll(ctx context.Context, b Balancers, h Handlers, options ...Options) error {
+	o, err := optional.Merge(options).complete(h)
 	if err != nil {
 		return err
 	}

@@ -109,7 +109,7 @@ func ExampleDo() {
 		return nil, worker.Sleep(ctx, "delivery", 72*time.Hour)
 	}
 	var run workertest.Run
-	_, err := run.Call(context.Background(), handler, worker.Task{})
+	_, err := run.Call(context.Background(), handler)
 	fmt.Println(err)
 	// Output:
 	// pass 1
@@ -126,7 +126,7 @@ func ExampleDoWith() {
 		})
 	}
 	var run workertest.Run
-	_, err := run.Call(context.Background(), handler, worker.Task{})
+	_, err := run.Call(context.Background(), handler)
 	fmt.Println(err)
 	// Output:
 	// try
@@ -149,7 +149,7 @@ func ExampleCheckpoint() {
 	}
 	var run workertest.Run
 	for range 2 {
-		_, _ = run.Call(context.Background(), handler, worker.Task{})
+		_, _ = run.Call(context.Background(), handler)
 	}
 	// Output:
 	// page 0

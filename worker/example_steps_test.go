@@ -21,7 +21,7 @@ func ExampleStep() {
 		if err != nil {
 			return nil, err
 		}
-		counts, err := count.StartAll(ctx, "page", pages, worker.ChildTask{})
+		counts, err := count.StartAll(ctx, "page", pages)
 		if err != nil {
 			return nil, err
 		}

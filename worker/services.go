@@ -18,7 +18,7 @@ import (
 //
 //	services := &worker.Services{}
 //	pb.RegisterGreeterServer(services, &server{})
-//	err := worker.Run(ctx, conn, services.Handlers(), worker.Options{})
+//	err := worker.Run(ctx, conn, services.Handlers())
 //
 // Deadlines, cancellation, metadata, headers, trailers and statuses work as with a server.
 // Streaming methods are not served, and the context has no peer. If the balancer identifies

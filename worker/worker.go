@@ -27,6 +27,8 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
+
+	"reparto/internal/wire/optional"
 )
 
 // Task is one task for a handler. The deadline of the handler's context is that of the
@@ -116,7 +118,7 @@ func (h Handlers) With(middleware ...func(Handler) Handler) Handlers {
 //
 // Run returns
 //   - nil when ctx has ended and everything that the worker held is answered;
-//   - an error at once, without connecting, if h or o is invalid;
+//   - an error at once, without connecting, if h or the options are invalid;
 //   - an error that wraps the status if reconnecting can't help: the balancer itself, not a
 //     proxy, sent INVALID_ARGUMENT, PERMISSION_DENIED or UNAUTHENTICATED, or ABORTED because
 //     another worker registered under the same ID; or the first registration met
@@ -141,8 +143,8 @@ func (h Handlers) With(middleware ...func(Handler) Handler) Handlers {
 // exception is handlers that still run after DrainTimeout: the error contains their
 // number, and their goroutines continue. With a DrainTimeout of 0, a handler that never
 // returns blocks Run forever.
-func Run(ctx context.Context, conn grpc.ClientConnInterface, h Handlers, o Options) error {
-	o, err := o.complete(h)
+func Run(ctx context.Context, conn grpc.ClientConnInterface, h Handlers, options ...Options) error {
+	o, err := optional.Merge(options).complete(h)
 	if err != nil {
 		return err
 	}

@@ -8,6 +8,7 @@ import (
 	"reparto/client"
 	"reparto/gen/reason"
 	"reparto/internal/wire/jsonstring"
+	"reparto/internal/wire/optional"
 	"reparto/worker"
 	"reparto/worker/internal/steps"
 )
@@ -25,7 +26,10 @@ func (c Child[Out]) Result(ctx context.Context) (Out, error) {
 
 // Start starts a child of the handler's task, as worker.Start does. A manual child is marked as a question whose
 // answer must be JSON, unless Out is struct{}.
-func (f Function[In, Out]) Start(ctx context.Context, name string, in In, t worker.ChildTask) (c Child[Out], err error) {
+func (f Function[In, Out]) Start(
+	ctx context.Context, name string, in In, options ...worker.ChildTask,
+) (c Child[Out], err error) {
+	t := optional.Merge(options)
 	if t, err = f.childTask(name, in, t); err == nil {
 		c.Child, err = worker.Start(ctx, name, t)
 	}
@@ -33,7 +37,10 @@ func (f Function[In, Out]) Start(ctx context.Context, name string, in In, t work
 }
 
 // StartAll starts a child for each payload, as worker.StartAll does.
-func (f Function[In, Out]) StartAll(ctx context.Context, name string, in []In, t worker.ChildTask) (children []Child[Out], err error) {
+func (f Function[In, Out]) StartAll(
+	ctx context.Context, name string, in []In, options ...worker.ChildTask,
+) (children []Child[Out], err error) {
+	t := optional.Merge(options)
 	tasks := make([]worker.ChildTask, len(in))
 	for i := range in {
 		if tasks[i], err = f.childTask(name, in[i], t); err != nil {
@@ -52,7 +59,10 @@ func startAll[Out any](ctx context.Context, name string, tasks []worker.ChildTas
 }
 
 // Call starts a child and returns its result, as worker.Call does.
-func (f Function[In, Out]) Call(ctx context.Context, name string, in In, t worker.ChildTask) (out Out, err error) {
+func (f Function[In, Out]) Call(
+	ctx context.Context, name string, in In, options ...worker.ChildTask,
+) (out Out, err error) {
+	t := optional.Merge(options)
 	if t, err = f.childTask(name, in, t); err != nil {
 		return out, err
 	}
@@ -61,8 +71,8 @@ func (f Function[In, Out]) Call(ctx context.Context, name string, in In, t worke
 }
 
 // OnAbort registers a clean-up, as worker.OnAbort does.
-func (f Function[In, Out]) OnAbort(ctx context.Context, name string, in In, t worker.ChildTask) error {
-	t, err := f.childTask(name, in, t)
+func (f Function[In, Out]) OnAbort(ctx context.Context, name string, in In, options ...worker.ChildTask) error {
+	t, err := f.childTask(name, in, optional.Merge(options))
 	if err != nil {
 		return err
 	}

@@ -35,7 +35,7 @@ func ExampleDefineJob() {
 	ctx, c := context.Background(), b.Client()
 
 	send := typed.DefineJob[User]("mail.send", typed.Options{MaxAttempts: 10})
-	b.Work(send.Handlers(welcome), worker.Options{Slots: 16}) // in a program: worker.Serve
+	b.Work(send.Handlers(welcome)) // in a program: worker.Serve
 
 	id, err := send.Enqueue(ctx, c, User{Name: "Ada"})
 	if err != nil {
@@ -125,7 +125,7 @@ func ExampleJob_Schedule() {
 
 	sweep := typed.DefineJob[typed.None]("sweep")
 	handlers := sweep.Handlers(func(context.Context, worker.Task, typed.None) error { return nil })
-	b.Work(handlers, worker.Options{Slots: 16})
+	b.Work(handlers)
 
 	err := sweep.Schedule(ctx, c, typed.None{}, typed.Schedule{Cron: []string{"30 2 * * *"}})
 	if err != nil {
@@ -161,7 +161,7 @@ func ExampleJob_Call() {
 
 	signUp := typed.DefineJob[User]("sign-up")
 	run := signUp.Handlers(func(ctx context.Context, _ worker.Task, u User) error {
-		return Welcome.Call(ctx, "welcome", u, worker.ChildTask{})
+		return Welcome.Call(ctx, "welcome", u)
 	})
 	b.Work(worker.Merge(run, Welcome.Handlers(welcome)), worker.Options{Slots: 1})
 
@@ -180,8 +180,8 @@ func ExampleFunction_Run() {
 	defer stop()
 	ctx, c := context.Background(), b.Client()
 
-	b.Work(Resize.Handlers(resize), worker.Options{Slots: 16})
-	fmt.Println(Resize.Run(ctx, c, Image{Width: 100, Height: 50}, typed.Options{}))
+	b.Work(Resize.Handlers(resize))
+	fmt.Println(Resize.Run(ctx, c, Image{Width: 100, Height: 50}))
 	// Output:
 	// {50} <nil>
 }

@@ -6,6 +6,7 @@ import (
 
 	"reparto/client"
 	"reparto/internal/wire/jsonstring"
+	"reparto/internal/wire/optional"
 )
 
 // Stream is a client.Stream whose result is an Out. Its pieces are the bytes that the handler gave to worker.Emit.
@@ -16,7 +17,8 @@ type Stream[Out any] struct {
 }
 
 // Stream returns a call that streams what its handler emits, as client.Client.Stream does.
-func (f Function[In, Out]) Stream(ctx context.Context, c *client.Client, in In, t client.Task) *Stream[Out] {
+func (f Function[In, Out]) Stream(ctx context.Context, c *client.Client, in In, options ...client.Task) *Stream[Out] {
+	t := optional.Merge(options)
 	payload, err := f.encode(in, t.Function, t.Payload)
 	if err != nil {
 		return &Stream[Out]{err: err}

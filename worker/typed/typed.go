@@ -5,15 +5,15 @@
 //
 //	var Welcome = typed.DefineJob[User]("mail.welcome")
 //
-//	worker.Serve(ctx, "", Welcome.Handlers(welcome), worker.Options{})
+//	worker.Serve(ctx, "", Welcome.Handlers(welcome))
 //	id, err := Welcome.Enqueue(ctx, c, user) // or EnqueueTx, or Schedule
 //
 // A Function has a result, and the defaults of a remote call:
 //
 //	var Resize = typed.Define[Image, Thumb]("resize") // in a package that both import
 //
-//	worker.Serve(ctx, "", Resize.Handlers(resize), worker.Options{})
-//	thumb, err := Resize.Run(ctx, c, Image{URL: url}, client.DurableTask{})
+//	worker.Serve(ctx, "", Resize.Handlers(resize))
+//	thumb, err := Resize.Run(ctx, c, Image{URL: url})
 package typed
 
 import (
@@ -24,6 +24,7 @@ import (
 
 	"reparto/client"
 	"reparto/internal/wire/jsonstring"
+	"reparto/internal/wire/optional"
 	"reparto/internal/wire/warn"
 	"reparto/worker"
 
@@ -32,9 +33,10 @@ import (
 
 // Function is a function that takes an In and returns an Out.
 //
-// Its methods for clients take a task with further options, and set its Function and Payload. They
-// block and fail as those of client.Client do. They also fail if the task names another function
-// or has a payload, if the payload can't be encoded, or if the result can't be decoded.
+// Its methods for clients may take a task with further options, and set its Function and Payload. Several
+// such tasks are merged like Options, as are those for a child. The methods block and fail as those of
+// client.Client do. They also fail if the task names another function or has a payload, if the payload
+// can't be encoded, or if the result can't be decoded.
 type Function[In, Out any] struct {
 	name     string
 	defaults Defaults
@@ -62,7 +64,10 @@ func (f Function[In, Out]) Handlers(h func(ctx context.Context, t worker.Task, i
 }
 
 // Submit submits a task and returns its result.
-func (f Function[In, Out]) Submit(ctx context.Context, c *client.Client, in In, t client.Task) (out Out, err error) {
+func (f Function[In, Out]) Submit(
+	ctx context.Context, c *client.Client, in In, options ...client.Task,
+) (out Out, err error) {
+	t := optional.Merge(options)
 	if t.Payload, err = f.encode(in, t.Function, t.Payload); err != nil {
 		return out, err
 	}
@@ -72,16 +77,22 @@ func (f Function[In, Out]) Submit(ctx context.Context, c *client.Client, in In, 
 }
 
 // Enqueue stores a task and returns its ID, for Wait.
-func (f Function[In, Out]) Enqueue(ctx context.Context, c *client.Client, in In, t client.DurableTask) (id string, err error) {
-	if t, err = f.Task(in, t); err != nil {
+func (f Function[In, Out]) Enqueue(
+	ctx context.Context, c *client.Client, in In, options ...client.DurableTask,
+) (id string, err error) {
+	t, err := f.Task(in, options...)
+	if err != nil {
 		return "", err
 	}
 	return c.Enqueue(ctx, t)
 }
 
 // Run stores a task and returns its result.
-func (f Function[In, Out]) Run(ctx context.Context, c *client.Client, in In, t client.DurableTask) (out Out, err error) {
-	if t, err = f.Task(in, t); err != nil {
+func (f Function[In, Out]) Run(
+	ctx context.Context, c *client.Client, in In, options ...client.DurableTask,
+) (out Out, err error) {
+	t, err := f.Task(in, options...)
+	if err != nil {
 		return out, err
 	}
 	return f.Result(c.Run(ctx, t))
@@ -93,7 +104,8 @@ func (f Function[In, Out]) Wait(ctx context.Context, c *client.Client, id string
 }
 
 // Task returns t with the function and the payload, for calls such as EnqueueAll and Chain.
-func (f Function[In, Out]) Task(in In, t client.DurableTask) (client.DurableTask, error) {
+func (f Function[In, Out]) Task(in In, options ...client.DurableTask) (client.DurableTask, error) {
+	t := merge(Options{}, options)
 	payload, err := f.encode(in, t.Function, t.Payload)
 	t.Function, t.Payload, t.Metadata = f.name, payload, jsonstring.Marked(t.Metadata, payload)
 	f.defaults.fill(&t.MaxAttempts, &t.Priority, &t.AttemptTimeout)

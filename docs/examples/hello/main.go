@@ -32,7 +32,7 @@ func greet(ctx context.Context, t worker.Task, name string) error {
 }
 
 func callAndEnqueue(ctx context.Context, c *client.Client) error {
-	words, err := Count.Submit(ctx, c, "one two", client.Task{})
+	words, err := Count.Submit(ctx, c, "one two")
 	if err != nil {
 		return err
 	}
@@ -52,7 +52,7 @@ func main() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	go b.Work(ctx, handlers, worker.Options{Slots: 16}) //nolint:errcheck // Work logs its error, and Close waits for it
+	go b.Work(ctx, handlers) //nolint:errcheck // Work logs its error, and Close waits for it
 
 	err = callAndEnqueue(ctx, b.Client())
 	if err := errors.Join(err, b.Close()); err != nil {

@@ -61,7 +61,12 @@ func newCancel() *cobra.Command {
 		return c.printState(t, err)
 	})
 	cmd.Example = "  client cancel order-7\n  client cancel --all --function images.scale --older-than 1h --dry-run"
-	return withAll(cmd, c, "cancelled", (*client.Client).CancelTasks, states...)
+	cancelAll := func(
+		to *client.Client, ctx context.Context, f client.Filter, o client.BulkOptions,
+	) (client.BulkResult, error) {
+		return to.CancelTasks(ctx, f, o)
+	}
+	return withAll(cmd, c, "cancelled", cancelAll, states...)
 }
 
 func newRetry() *cobra.Command {
@@ -130,7 +135,12 @@ func newDelete() *cobra.Command {
 		return nil
 	})
 	cmd.Example = "  client delete order-7\n  client delete --all --state failed --older-than 3d --dry-run"
-	return withAll(cmd, c, "deleted", (*client.Client).DeleteTasks, states...)
+	deleteAll := func(
+		to *client.Client, ctx context.Context, f client.Filter, o client.BulkOptions,
+	) (client.BulkResult, error) {
+		return to.DeleteTasks(ctx, f, o)
+	}
+	return withAll(cmd, c, "deleted", deleteAll, states...)
 }
 
 func newExplain() *cobra.Command {

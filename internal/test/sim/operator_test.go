@@ -196,7 +196,7 @@ func (w *world) actOn(ctx context.Context, kind actionKind, s *story, d dice) {
 	h, c := w.history, w.operator
 	a := action{kind: kind, named: s, batch: s.batch}
 	filter := client.Filter{IDPrefix: s.batch + "."}
-	bulk := map[actionKind]func(context.Context, client.Filter, client.BulkOptions) (client.BulkResult, error){
+	bulk := map[actionKind]func(context.Context, client.Filter, ...client.BulkOptions) (client.BulkResult, error){
 		cancelAll: c.CancelTasks, retryAll: c.RetryTasks, deleteAll: c.DeleteTasks,
 	}[kind]
 	if kind == deleteAll {

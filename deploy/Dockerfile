@@ -9,6 +9,7 @@
 FROM golang:1.27 AS build
 WORKDIR /src
 COPY go.mod go.sum ./
+COPY internal/store/file/swiss/go.mod internal/store/file/swiss/
 RUN go mod download
 COPY . .
 ARG VERSION=

@@ -84,3 +84,30 @@ func BenchmarkDiskUse(b *testing.B) {
 		})
 	}
 }
+
+// BenchmarkGet reads random tasks of a store whose tables are larger than the block cache, and of one that fits.
+func BenchmarkGet(b *testing.B) {
+	const batch = 1000
+	for _, tasks := range []int{10_000, 500_000} {
+		b.Run(fmt.Sprint("tasks=", tasks), func(b *testing.B) {
+			s := open(b, "data", vfs.NewMem())
+			var ids []string
+			for n := 0; n < tasks; n += batch {
+				changes := tasksOf(n, batch, 100)
+				storetest.Write(b, s, changes...)
+				for _, c := range changes {
+					ids = append(ids, c.Record.ID)
+				}
+			}
+			if err := s.current.Load().db.Compact(b.Context(), []byte("A"), []byte("z"), false); err != nil {
+				b.Fatal(err)
+			}
+			chance := rand.New(rand.NewPCG(1, 2))
+			for b.Loop() {
+				if _, err := s.Get(b.Context(), ids[chance.IntN(tasks)]); err != nil {
+					b.Fatal(err)
+				}
+			}
+		})
+	}
+}

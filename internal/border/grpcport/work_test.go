@@ -17,13 +17,14 @@ import (
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/test/testkit"
 	"reparto/internal/test/testkit/apitest"
+	"reparto/internal/wire/feature"
 )
 
 func TestRegister_Ack_HasLimits(t *testing.T) {
 	h := serve(t, dispatch.Options{Heartbeat: 1500 * time.Millisecond, MaxPayload: 100}, api.Options{MaxMessage: 5000})
 	got := h.worker("w1", 1, "sum").Ack
 	want := &pb.Ack{WorkerId: "w1", SessionId: got.SessionId, HeartbeatIntervalMs: 1500, ServerId: h.d.ID(),
-		Limits: &pb.WorkerLimits{MaxPayloadBytes: 100, MaxMessageBytes: 5000, MaxFrameTasks: 256}, AcknowledgesResults: true, Journals: true, Features: []string{"signals", "clean-up", "omit-result", "receive-any", "wait-order", "begin-again", "unique", "forward", "0.12"}, ReconnectWindowMs: 1000, ClaimWindowMs: 20_000}
+		Limits: &pb.WorkerLimits{MaxPayloadBytes: 100, MaxMessageBytes: 5000, MaxFrameTasks: 256}, AcknowledgesResults: true, Journals: true, Features: feature.Announced(feature.Number), ReconnectWindowMs: 1000, ClaimWindowMs: 20_000}
 	if !proto.Equal(got, want) || got.SessionId == "" {
 		t.Errorf("ack %v, want %v", got, want)
 	}

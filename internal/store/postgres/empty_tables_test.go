@@ -46,7 +46,8 @@ func TestSteps_Shapes_IdentifyTheirVersions(t *testing.T) {
 
 func TestOpen_EmptyTables_GetTheSameMetaAsNewOnes(t *testing.T) {
 	t.Parallel()
-	const selectMeta = "SELECT (to_jsonb(m) - 'link_key')::text FROM reparto.meta m"
+	// Only the migration's steps read the three flags.
+	const selectMeta = "SELECT (to_jsonb(m) - '{link_key,grouped,plain_indexed,manual_indexed}'::text[])::text FROM reparto.meta m"
 	migrated := servers.SharedPostgres(t).Database(t)
 	if _, err := Migrate(t.Context(), migrated, MigrateOptions{}); err != nil {
 		t.Fatal(err)

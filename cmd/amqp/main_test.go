@@ -45,6 +45,7 @@ func TestUsage_Error_IsOneLineWithoutPassword(t *testing.T) {
 	for line, want := range map[string]string{
 		"": "--from", "--from orders": "--from", "--from orders=a|b": "a|b", "--from orders=_other": "reserved",
 		"--from a=b --prefetch 0":                             "--prefetch",
+		"--from a=b --refused a":                              "--refused",
 		"--from a=b --balancer nowhere":                       "--balancer",
 		"--from a=b --rabbitmq http://u:secret@mq":            "--rabbitmq",
 		"--from a=b --rabbitmq amqp://u:secret@mq:port":       "--rabbitmq",
@@ -82,7 +83,7 @@ func start(t *testing.T, args ...string) (log *testkit.Output, stop func() int) 
 	return log, stop
 }
 
-// open opens a channel to a server, and declares a queue and a queue for replies.
+// open opens a channel to a server, and declares a queue, and those for its refused messages and for replies.
 func open(t *testing.T, r *servers.RabbitMQ) (ch *amqp.Channel, queue, replies string) {
 	t.Helper()
 	conn, err := amqp.Dial(r.URL(""))
@@ -94,7 +95,7 @@ func open(t *testing.T, r *servers.RabbitMQ) (ch *amqp.Channel, queue, replies s
 		t.Fatal(err)
 	}
 	queue, replies = t.Name(), t.Name()+".replies"
-	for _, name := range []string{queue, replies} {
+	for _, name := range []string{queue + ".refused", queue, replies} {
 		if _, err := ch.QueueDeclare(name, true, false, false, false, amqp.Table{"x-queue-type": "quorum"}); err != nil {
 			t.Fatal(err)
 		}
@@ -161,6 +162,23 @@ func TestAMQP_KilledAgainAndAgain_RunsEachMessageOnce(t *testing.T) {
 	door.Signal(syscall.SIGTERM)
 	if code := door.Exit(); code != cli.OK {
 		t.Errorf("exit code %d", code)
+	}
+}
+
+func TestAMQP_RefusedQueueMissing_ExitsWithTheRemedy(t *testing.T) {
+	testkit.Long(t)
+	r := servers.SharedRabbitMQ(t)
+	_, _, plain := open(t, r)
+	args := []string{"--balancer", repartotest.Start(t).Address(), "--rabbitmq", r.URL(""), "--from", plain + "=f"}
+	var out bytes.Buffer
+	code := run(t.Context(), args, strings.NewReader(""), &out, &out)
+	if code != cli.Failed || !strings.Contains(out.String(), `"`+plain+`.refused", for the refused messages`) {
+		t.Errorf("exit code %d, output\n%s", code, &out)
+	}
+	for _, refused := range []string{"dead-letter", t.Name()} {
+		log, stop := start(t, append(args, "--refused", refused)...)
+		log.WaitFor(t, "consuming the queue")
+		stop()
 	}
 }
 

@@ -57,7 +57,7 @@ func TestRun_Fanout_RunsEachFunctionOnce(t *testing.T) {
 	b := startBalancer(t, balance.Options{})
 	var runs atomic.Int32
 	b.work(named(&runs, "mail", "audit", "bill"))
-	m.options = func(o *Options) { o.Functions = functions }
+	m.options = func(o *Options) { o.Functions, o.Refused = functions, m.queue+refusedSuffix }
 	m.door(b, "")
 	// round publishes the message, and counts the replies by their body or reason.
 	round := func(body string) map[any]int {
@@ -105,7 +105,7 @@ func TestRun_DeliveredAgain_JoinsItsTaskUnderEitherID(t *testing.T) {
 	}
 }
 
-func TestRun_RejectFailed_DeadLettersAndRunsAgainWhenPublishedAgain(t *testing.T) {
+func TestRun_RejectFailed_MovesMessageAndRunsAgainWhenPublishedAgain(t *testing.T) {
 	m := openBroker(t, servers.SharedRabbitMQ(t))
 	b := startBalancer(t, balance.Options{})
 	var runs atomic.Int32
@@ -118,12 +118,12 @@ func TestRun_RejectFailed_DeadLettersAndRunsAgainWhenPublishedAgain(t *testing.T
 	m.options = func(o *Options) { o.RejectFailed = true }
 	_, stop := m.door(b, "f")
 	m.send(amqp.Publishing{MessageId: "m", Body: []byte("x")})
-	dead := m.get(m.queue + ".dead")
+	dead := m.get(m.queue + refusedSuffix)
 	stop()
 
 	m.sendDelivered(amqp.Publishing{MessageId: "m", Body: []byte("x")}) // as if the rejection had been lost
 	m.door(b, "f")
-	if m.get(m.queue + ".dead"); runs.Load() != 1 {
+	if m.get(m.queue + refusedSuffix); runs.Load() != 1 {
 		t.Errorf("another delivery led to %d runs", runs.Load())
 	}
 
@@ -134,7 +134,7 @@ func TestRun_RejectFailed_DeadLettersAndRunsAgainWhenPublishedAgain(t *testing.T
 		}
 	}
 	m.has(0)
-	if n := m.count(m.queue + ".dead"); n != "0" {
+	if n := m.count(m.queue + refusedSuffix); n != "0" {
 		t.Errorf("%s messages of a task that succeeded were rejected", n)
 	}
 }

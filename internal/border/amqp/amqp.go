@@ -1,7 +1,7 @@
 // Package amqp runs the messages of RabbitMQ queues as durable tasks of a balancer, and
 // publishes the outcomes that their senders ask for.
 //
-//	amqp.Run(ctx, client.New(conn), amqp.Options{
+//	err := amqp.Run(ctx, client.New(conn), amqp.Options{
 //		URL: "amqp://localhost", Functions: map[string]string{"orders": "sum"}, Prefetch: 1000,
 //		Log: slog.Default(),
 //	})
@@ -11,21 +11,26 @@
 // With Options.RejectFailed, it waits for the outcome in any case. So this package stores
 // nothing. After any failure RabbitMQ delivers the message again, and the
 // balancer recognizes the task by the message's ID.
+//
+// A message that the balancer refuses is acknowledged once RabbitMQ has confirmed its copy in
+// the queue of Options.Refused.
 package amqp
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"log/slog"
-	"sync"
 	"time"
 
 	"github.com/cenkalti/backoff/v7"
+	"golang.org/x/sync/errgroup"
 
 	"reparto/client"
 	"reparto/internal/wire/loop"
 )
 
-// Options configure Run. All fields except RejectFailed are required.
+// Options configure Run. All fields except RejectFailed and Refused are required.
 type Options struct {
 	// URL is the address of RabbitMQ, with user, password and virtual host.
 	URL string
@@ -33,22 +38,29 @@ type Options struct {
 	Functions map[string]string
 	// Prefetch limits the messages of a queue that are not acknowledged yet.
 	Prefetch int
-	// RejectFailed keeps each message until its task has ended, and rejects it unless the task
+	// RejectFailed keeps each message until its task has ended, and refuses it unless the task
 	// has succeeded. A new message for such a task runs the task again.
 	RejectFailed bool
+	// Refused is the queue for the refused messages of all queues, or DeadLetter. Empty: each
+	// queue has its own, whose name is that of the queue and ".refused".
+	Refused string
 	// Log receives a line when messages can't be passed on, and why.
 	Log *slog.Logger
 }
 
 // Run consumes the queues until ctx ends. While RabbitMQ or a queue can't be used, it
 // tries again. Each queue has connections of its own, so one does not affect another.
-func Run(ctx context.Context, c *client.Client, o Options) {
-	var running sync.WaitGroup
-	defer running.Wait()
+//
+// Before it first consumes a queue, it checks the queue for its refused messages. If that one is
+// missing or not writable, Run ends with an error.
+func Run(ctx context.Context, c *client.Client, o Options) error {
+	running, ctx := errgroup.WithContext(ctx)
 	for name, function := range o.Functions {
 		q := &queue{client: c, o: o, name: name, function: function, log: o.Log.With("queue", name)}
-		running.Go(func() { q.run(ctx) })
+		q.refused = cmp.Or(o.Refused, name+refusedSuffix)
+		running.Go(func() error { return q.run(ctx) })
 	}
+	return running.Wait()
 }
 
 // queue consumes one RabbitMQ queue and turns its messages into tasks.
@@ -56,10 +68,13 @@ type queue struct {
 	client         *client.Client
 	o              Options
 	name, function string
+	refused        string // the queue for refused messages, or DeadLetter
 	log            *slog.Logger
 
 	// The following fields outlast a session. Only the goroutine of run uses them.
 
+	// checked means that checkRefusedQueue has passed.
+	checked bool
 	// stranded is a message that the balancer had not accepted when its session ended.
 	stranded *order
 	// singlesLeft is how many messages must still be taken singly.
@@ -68,15 +83,19 @@ type queue struct {
 	warned bool
 }
 
-// run consumes the queue, and reconnects after each error, until ctx ends.
-func (q *queue) run(ctx context.Context) {
+// run consumes the queue, and reconnects after each error, until ctx ends. Its only error is an
+// *unusableError.
+func (q *queue) run(ctx context.Context) error {
 	pauses := newPauses()
 	known := "" // the last reason for trying again
 	for {
 		began := time.Now()
 		err := q.consume(ctx)
 		if ctx.Err() != nil {
-			return
+			return nil
+		}
+		if _, unusable := errors.AsType[*unusableError](err); unusable {
+			return err
 		}
 		if time.Since(began) > connectTimeout { // the session was established
 			pauses.Reset()

@@ -75,14 +75,15 @@ type broker struct {
 	intercept func(method string)
 }
 
-// openBroker declares a queue with a dead-letter queue (suffix .dead), and a
-// queue for replies.
+// openBroker declares a queue with a dead-letter queue (suffix .dead), and
+// queues for refused messages and for replies.
 func openBroker(t *testing.T, server *servers.RabbitMQ) *broker {
 	t.Helper()
 	b := &broker{t: t, server: server, queue: strings.ToLower(t.Name()), reply: strings.ToLower(t.Name()) + ".replies"}
 	b.connect()
 	server.Eval(t, "application:set_env(rabbit, quorum_tick_interval, 100).") // the age of counts
 	b.declare(b.queue+".dead", nil)
+	b.declare(b.queue+refusedSuffix, nil)
 	b.declare(b.reply, nil)
 	b.declare(b.queue, amqp.Table{"x-queue-type": "quorum", "x-dead-letter-exchange": "", "x-dead-letter-routing-key": b.queue + ".dead"})
 	return b
@@ -169,7 +170,9 @@ func (b *broker) door(to *balancer, function string) (log *testkit.Output, stop 
 	go func() {
 		defer close(done)
 		defer c.Close()
-		Run(ctx, c, o)
+		if err := Run(ctx, c, o); err != nil {
+			o.Log.Error("Run has ended", "error", err)
+		}
 	}()
 	stop = func() { cancel(); testkit.Receive(b.t, "Run returns", done) }
 	b.t.Cleanup(func() {
@@ -230,6 +233,8 @@ func TestRun_EqualMessagesWithoutID_RunBoth(t *testing.T) {
 
 func TestRun_RefusedForGood_IsDeadLetteredWithReply(t *testing.T) {
 	m := openBroker(t, servers.SharedRabbitMQ(t))
+	m.server.DeleteQueue(t, m.queue+refusedSuffix)
+	m.options = func(o *Options) { o.Refused = DeadLetter }
 	b := startBalancer(t, balance.Options{})
 	b.o.MaxPayload = 1000
 	b.stop()

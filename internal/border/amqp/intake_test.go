@@ -128,6 +128,7 @@ func TestRun_QueueAllowsNoGet_IsConsumedAgainAfterAPause(t *testing.T) {
 	testkit.Long(t)
 	m := openBroker(t, servers.SharedRabbitMQ(t))
 	m.queue += ".single"
+	m.declare(m.queue+refusedSuffix, nil)
 	m.declare(m.queue, amqp.Table{"x-queue-type": "quorum", "x-single-active-consumer": true})
 	b := startBalancer(t, balance.Options{MaxDurableTasks: 1})
 	log, _ := m.door(b, "echo")

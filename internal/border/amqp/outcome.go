@@ -19,6 +19,13 @@ const (
 	reasonHeader = "reparto-reason" // of all except SUCCEEDED
 )
 
+// stateRefused is the state of a message that has no task, or whose reply RabbitMQ refuses. replyRefusedReason is the
+// reason of the latter.
+const (
+	stateRefused       = "REFUSED"
+	replyRefusedReason = "REPLY_REFUSED"
+)
+
 // failure is the body of a reply without a result.
 type failure struct {
 	State     string `json:"state"`

@@ -69,6 +69,8 @@ type publisher struct {
 	q        *queue
 	life     context.Context // its end breaks the connection
 	watching sync.WaitGroup
+	// movesMessages makes publish fail if the queue does not exist. Calls of publish must then take turns.
+	movesMessages bool
 
 	opening sync.Mutex // guards what follows, and is held while they are opened
 	conn    *connection
@@ -79,8 +81,20 @@ type publisher struct {
 
 type replyChannel struct {
 	*amqp.Channel
-	closed chan struct{}
-	why    *amqp.Error // set before closed is closed
+	returned chan amqp.Return
+	closed   chan struct{}
+	why      *amqp.Error // set before closed is closed
+}
+
+// hasReturned reports whether RabbitMQ has returned a message since the last call. It does that before it confirms the
+// message.
+func (ch *replyChannel) hasReturned() bool {
+	select {
+	case _, open := <-ch.returned:
+		return open
+	default:
+		return false
+	}
 }
 
 // directReply begins the address of a client that uses RabbitMQ's direct reply-to.
@@ -97,7 +111,11 @@ func (p *publisher) publish(to string, m amqp.Publishing) error {
 	confirm, err := ch.PublishWithDeferredConfirmWithContext(p.life, "", to, mandatory, false, m)
 	if err == nil {
 		var confirmed bool
-		if confirmed, err = confirm.WaitContext(p.life); confirmed {
+		confirmed, err = confirm.WaitContext(p.life)
+		if p.movesMessages && ch.hasReturned() {
+			return errors.New("the queue does not exist")
+		}
+		if confirmed {
 			return nil
 		}
 	}
@@ -132,7 +150,11 @@ func (p *publisher) open() (err error) {
 		p.conn = nil
 	}
 	if p.conn == nil {
-		if p.conn, err = p.q.dial(p.life, "replies to"); err != nil {
+		purpose := "replies to"
+		if p.movesMessages {
+			purpose = "moves refused messages of"
+		}
+		if p.conn, err = p.q.dial(p.life, purpose); err != nil {
 			return err
 		}
 	}
@@ -146,11 +168,14 @@ func (p *publisher) open() (err error) {
 	if err != nil {
 		return err
 	}
-	closed, returned := ch.NotifyClose(make(chan *amqp.Error, 1)), ch.NotifyReturn(make(chan amqp.Return, 1))
+	closed := ch.NotifyClose(make(chan *amqp.Error, 1))
+	ch.returned = ch.NotifyReturn(make(chan amqp.Return, 1))
 	p.watching.Go(func() {
 		defer close(ch.closed)
-		for r := range returned {
-			p.q.log.Warn("a reply was dropped, because its queue does not exist", "reply_to", r.RoutingKey, "task_id", r.MessageId)
+		if !p.movesMessages {
+			for r := range ch.returned {
+				p.q.log.Warn("a reply was dropped, because its queue does not exist", "reply_to", r.RoutingKey, "task_id", r.MessageId)
+			}
 		}
 		if why := <-closed; why != nil {
 			ch.why = why

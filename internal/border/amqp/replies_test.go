@@ -25,7 +25,7 @@ func wantOneSession(t *testing.T, log *testkit.Output) {
 func TestRun_NoRightToReply_RejectsEachMessageAfterOneRun(t *testing.T) {
 	m := openBroker(t, servers.SharedRabbitMQ(t))
 	m.server.AddUser(t, "reader", "secret", "^$", "^$", ".*")
-	m.options = func(o *Options) { o.URL = m.server.URLFor("reader:secret", "") }
+	m.options = func(o *Options) { o.URL, o.Refused = m.server.URLFor("reader:secret", ""), DeadLetter }
 	b := startBalancer(t, balance.Options{})
 	var runs atomic.Int32
 	b.work(echo(&runs))
@@ -71,8 +71,8 @@ func TestRun_ResultTooLargeForRabbitMQ_AffectsOnlyItsReply(t *testing.T) {
 			t.Errorf("the reply to %s has the headers %v", r.CorrelationId, r.Headers)
 		}
 	}
-	if m.has(0); runs.Load() != messages || m.count(m.queue+".dead") != "0" {
-		t.Errorf("%d runs, %s rejections", runs.Load(), m.count(m.queue+".dead"))
+	if m.has(0); runs.Load() != messages || m.count(m.queue+refusedSuffix) != "0" {
+		t.Errorf("%d runs, %s rejections", runs.Load(), m.count(m.queue+refusedSuffix))
 	}
 	wantOneSession(t, log)
 }

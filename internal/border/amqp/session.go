@@ -22,6 +22,7 @@ type session struct {
 	cancelled  bool                 // deliveries gets no further messages
 
 	replies   replies
+	mover     mover
 	finishing sync.WaitGroup // the messages that wait for an outcome or a reply
 	settled   chan []settlement
 	unsettled atomic.Int64
@@ -34,6 +35,12 @@ var errClosed = errors.New("the connection to RabbitMQ was closed")
 
 // consume connects and passes messages on until there is an error or ctx ends.
 func (q *queue) consume(parent context.Context) (err error) {
+	if !q.checked && q.refused != DeadLetter {
+		if err := q.checkRefusedQueue(parent); err != nil {
+			return err
+		}
+		q.checked = true
+	}
 	ctx, end := context.WithCancelCause(parent)
 	defer end(nil)
 	work, cut := loop.Outlast(parent, shutdownGrace)
@@ -41,6 +48,7 @@ func (q *queue) consume(parent context.Context) (err error) {
 	s := &session{
 		queue: q, ctx: ctx, work: work, settled: make(chan []settlement, 16),
 		replies: replies{shared: publisher{q: q, life: work}, alone: publisher{q: q, life: work}},
+		mover:   mover{q: q, publisher: publisher{q: q, life: work, movesMessages: true}},
 	}
 	if s.conn, err = q.dial(work, "reads"); err != nil {
 		return err
@@ -49,6 +57,7 @@ func (q *queue) consume(parent context.Context) (err error) {
 	defer watching.Wait()
 	defer s.conn.close()
 	defer s.replies.close()
+	defer s.mover.publisher.close()
 	err = s.conn.call("open a channel", func() (err error) {
 		if s.ch, err = s.conn.Channel(); err != nil {
 			return err
@@ -85,13 +94,17 @@ func (s *session) run() error {
 			return err
 		}
 		s.unsettled.Add(int64(len(batch)))
-		orders := make([]*order, len(batch))
-		for i, d := range batch {
+		orders := make([]*order, 0, len(batch))
+		for _, d := range batch {
+			if d.Headers[waitingHeader] != nil {
+				s.finishing.Go(func() { s.setAside(&d, nil) })
+				continue
+			}
 			o := newOrder(d, s.function)
 			if s.stranded != nil && o.repeats(s.stranded) {
 				o.task.ID, s.stranded = s.stranded.task.ID, nil
 			}
-			orders[i] = o
+			orders = append(orders, o)
 		}
 		s.pass(orders)
 	}
@@ -136,7 +149,9 @@ func (s *session) dispose(orders []*order) (left []*order) {
 		case no != nil:
 			s.finishing.Go(func() { s.refuse(&o.message, o.task.ID, no) })
 		case o.message.ReplyTo != "" || s.o.RejectFailed:
-			o.message.Body, o.task.Payload = nil, nil // may be large, and the balancer has it
+			if s.refused == DeadLetter { // otherwise the message may have to be copied
+				o.message.Body, o.task.Payload = nil, nil // may be large, and the balancer has it
+			}
 			s.finishing.Go(func() { s.await(&o.message, o.task.ID) })
 		default:
 			done = append(done, settlement{tag: o.message.DeliveryTag})

@@ -18,15 +18,17 @@ func (s *session) await(d *amqp.Delivery, id string) {
 	for {
 		result, err := s.outcome(d, id)
 		if err == nil {
-			s.finish(d, success(d, id, result), false)
+			s.finish(d, success(d, id, result), nil)
 			return
 		}
 		if f, ok := failureOf(id, err); ok {
-			reject := s.o.RejectFailed && !withoutResult(err)
-			if reject {
-				s.log.Info("a task has not succeeded: its message goes to the queue's dead-letter exchange, if there is one", "task_id", id, "state", f.State, "reason", f.Reason)
+			var refusal *failure
+			if s.o.RejectFailed && !withoutResult(err) {
+				refusal = &f
+				s.log.Info("a task has not succeeded: its message is set aside",
+					"task_id", id, "state", f.State, "reason", f.Reason, "to", s.refused)
 			}
-			s.finish(d, f.replyTo(d), reject)
+			s.finish(d, f.replyTo(d), refusal)
 			return
 		}
 		if s.ctx.Err() != nil {
@@ -50,17 +52,18 @@ func (s *session) outcome(d *amqp.Delivery, id string) (result []byte, err error
 	return nil, err
 }
 
-// refuse rejects a message, after a reply that says why.
+// refuse sets a message aside, after a reply that says why.
 func (s *session) refuse(d *amqp.Delivery, id string, why *client.Error) {
-	s.log.Error("the balancer refuses a message for good: it goes to the queue's dead-letter exchange, if there is one",
-		"message_id", d.MessageId, "reason", why.Reason, "error", why)
-	s.finish(d, failure{State: "REFUSED", Reason: why.Reason, Message: why.Error(), TaskID: id}.replyTo(d), true)
+	s.log.Error("the balancer refuses a message for good: it is set aside",
+		"message_id", d.MessageId, "reason", why.Reason, "to", s.refused, "error", why)
+	f := &failure{State: stateRefused, Reason: why.Reason, Message: why.Error(), TaskID: id}
+	s.finish(d, f.replyTo(d), f)
 }
 
-// finish publishes a reply if the message asks for one, and settles the message. It rejects
-// the message if RabbitMQ takes no reply to it. If the session ends first, RabbitMQ delivers
-// the message again.
-func (s *session) finish(d *amqp.Delivery, reply amqp.Publishing, reject bool) {
+// finish publishes a reply if the message asks for one, and settles the message. It sets the
+// message aside if refusal is not nil, or if RabbitMQ takes no reply to it. If the session ends
+// first, RabbitMQ delivers the message again.
+func (s *session) finish(d *amqp.Delivery, reply amqp.Publishing, refusal *failure) {
 	var err error
 	if d.ReplyTo != "" {
 		err = s.replies.publish(s.ctx, d.ReplyTo, reply)
@@ -73,11 +76,28 @@ func (s *session) finish(d *amqp.Delivery, reply amqp.Publishing, reject bool) {
 		}.replyTo(d))
 	}
 	if _, ok := errors.AsType[*replyRefused](err); ok {
-		s.log.Error("RabbitMQ refuses a reply: its message goes to the queue's dead-letter exchange, if there is one", "reply_to", d.ReplyTo, "task_id", reply.MessageId, "error", err)
-		err, reject = nil, true
+		s.log.Error("RabbitMQ refuses a reply: its message is set aside",
+			"reply_to", d.ReplyTo, "task_id", reply.MessageId, "to", s.refused, "error", err)
+		if refusal == nil {
+			refusal = &failure{State: stateRefused, Reason: replyRefusedReason, Message: err.Error(), TaskID: reply.MessageId}
+		}
+		err = nil
 	}
-	if err == nil {
-		s.settle(settlement{tag: d.DeliveryTag, reject: reject})
+	switch {
+	case err != nil:
+	case refusal != nil:
+		s.setAside(d, refusal)
+	default:
+		s.settle(settlement{tag: d.DeliveryTag})
+	}
+}
+
+// setAside moves a refused message to the queue for these, or rejects it. See mover.move for why.
+func (s *session) setAside(d *amqp.Delivery, why *failure) {
+	if s.refused == DeadLetter {
+		s.settle(settlement{tag: d.DeliveryTag, reject: true})
+	} else if s.mover.move(s.ctx, d, why) {
+		s.settle(settlement{tag: d.DeliveryTag})
 	}
 }
 

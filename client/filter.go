@@ -10,17 +10,21 @@ import (
 
 	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
+	"reparto/internal/wire/convert"
 	"reparto/internal/wire/optional"
 )
 
 // Filter selects enqueued tasks. A task must match every field that is set.
+//
+// Owner, Key, IDPrefix and ParentID are pointers, as in Key: new(tenant). Each call refuses a pointer to an empty
+// string, so a tenant's missing name never selects the tasks of all tenants.
 type Filter struct {
 	State    State
 	Function string
 	// Owner is the principal that enqueued the task.
-	Owner string
+	Owner *string
 	// Key is the tenant, user or account that the task is for.
-	Key string
+	Key *string
 	// WorkerID is the worker of the last attempt.
 	WorkerID string
 	// Reason is why the task has no result, as in TaskError.Reason and Error.Reason.
@@ -30,22 +34,25 @@ type Filter struct {
 	// ErrorMessage is text that the message of the task's failure contains, in the same case.
 	ErrorMessage string
 	// IDPrefix is the beginning of the ID.
-	IDPrefix string
+	IDPrefix *string
 	// From and Before limit when the task was enqueued: at or after From, before Before.
 	From, Before time.Time
-	// ChangedBefore selects the tasks that have been in their present state since before this time. Give a bulk
-	// call the time of its dry run, and it leaves out the tasks that have entered the state since.
+	// ChangedBefore selects the tasks that have been in their present state since before this time.
 	ChangedBefore time.Time
+	// CountedAt takes BulkResult.CountedAt of a dry run. It leaves out the tasks that have come to match the other
+	// fields since, for example by a retry.
+	CountedAt time.Time
 	// After selects the dependents of the task with this ID.
 	After string
 	// Waiting selects the tasks that wait for dependencies, children or an answer.
 	Waiting bool
 	// ParentID selects the children of the task with this ID, and NoParent the tasks that are no children.
-	ParentID string
+	ParentID *string
 	NoParent bool
 	// Manual selects the manual tasks.
 	Manual bool
-	// Metadata are pairs that the task has among others. This is the slowest condition.
+	// Metadata are pairs that the task has among others. This is the slowest condition. A change refuses a map
+	// that is empty and not nil.
 	Metadata map[string]string
 }
 
@@ -55,9 +62,26 @@ func (f *Filter) wire() (*pb.TaskFilter, error) {
 		return nil, &Error{Code: codes.InvalidArgument, Reason: string(reason.State), Message: fmt.Sprintf("there is no state %q; give one of the constants, such as %q", f.State, Failed)}
 	}
 	to := &pb.TaskFilter{
-		State: state, Function: f.Function, Owner: f.Owner, Key: f.Key, WorkerId: f.WorkerID, Reason: f.Reason, IdPrefix: f.IDPrefix, Metadata: f.Metadata, Waiting: f.Waiting,
-		ErrorType: f.ErrorType, After: f.After, ParentId: f.ParentID, NoParent: f.NoParent, Manual: f.Manual,
-		ErrorMessage: f.ErrorMessage,
+		State: state, Function: f.Function, WorkerId: f.WorkerID, Reason: f.Reason, Metadata: f.Metadata,
+		Waiting: f.Waiting, ErrorType: f.ErrorType, After: f.After, NoParent: f.NoParent, Manual: f.Manual,
+		ErrorMessage: f.ErrorMessage, CountedAt: convert.Timestamp(f.CountedAt),
+	}
+	for _, field := range []struct {
+		name     string
+		from, to *string
+	}{
+		{"Key", f.Key, &to.Key},
+		{"Owner", f.Owner, &to.Owner},
+		{"IDPrefix", f.IDPrefix, &to.IdPrefix},
+		{"ParentID", f.ParentID, &to.ParentId},
+	} {
+		if field.from == nil {
+			continue
+		}
+		if *field.from == "" {
+			return nil, emptyCondition(field.name)
+		}
+		*field.to = *field.from
 	}
 	if !f.From.IsZero() {
 		to.EnqueuedFrom = timestamppb.New(f.From)
@@ -69,6 +93,14 @@ func (f *Filter) wire() (*pb.TaskFilter, error) {
 		to.ChangedBefore = timestamppb.New(f.ChangedBefore)
 	}
 	return to, nil
+}
+
+// emptyCondition refuses a field of a Filter that the balancer would take for no condition.
+func emptyCondition(field string) error {
+	return &Error{
+		Code: codes.InvalidArgument, Reason: string(reason.Filter),
+		Message: "Filter." + field + " is empty, and would leave out no task; give a value, or nil",
+	}
 }
 
 // BulkOptions are options of CancelTasks, RetryTasks and DeleteTasks.
@@ -105,6 +137,8 @@ type BulkResult struct {
 	// CleanUps is how many clean-ups, with their children, CancelTasks or DeleteTasks has left out. These calls remove
 	// a clean-up that has yet to do its work only if Filter.Function names its function.
 	CleanUps int64 `json:"clean_ups,omitzero"`
+	// CountedAt is when a dry run began, by the balancer's clock; zero for a change. See Filter.CountedAt.
+	CountedAt time.Time `json:"counted_at,omitzero"`
 }
 
 // CancelTasks cancels all tasks without an outcome that the filter selects. The filter must
@@ -132,7 +166,7 @@ func (c *Client) DeleteTasks(ctx context.Context, f Filter, options ...BulkOptio
 	result, err := bulk(f, func(f *pb.TaskFilter, token string) (bulkResponse, error) {
 		return callWithRetry(ctx, c, "", c.tasks.DeleteTasks, &pb.DeleteTasksRequest{Filter: f, DryRun: o.DryRun, PageToken: token})
 	})
-	if err == nil && result == (BulkResult{}) {
+	if err == nil && result == (BulkResult{CountedAt: result.CountedAt}) {
 		c.warnOfUnfinished(ctx, f)
 	}
 	return result, err
@@ -143,10 +177,14 @@ type bulkResponse interface {
 	GetChanged() int64
 	GetRefused() int64
 	GetNextPageToken() string
+	GetCountedAt() *timestamppb.Timestamp
 }
 
 // bulk repeats a call until all selected tasks were handled.
 func bulk(f Filter, call func(f *pb.TaskFilter, token string) (bulkResponse, error)) (all BulkResult, err error) {
+	if f.Metadata != nil && len(f.Metadata) == 0 {
+		return all, emptyCondition("Metadata")
+	}
 	filter, err := f.wire()
 	if err != nil {
 		return all, err
@@ -157,6 +195,9 @@ func bulk(f Filter, call func(f *pb.TaskFilter, token string) (bulkResponse, err
 			return all, err
 		}
 		all.Matched, all.Changed = all.Matched+resp.GetMatched(), all.Changed+resp.GetChanged()
+		if token == "" {
+			all.CountedAt = convert.Time(resp.GetCountedAt())
+		}
 		all.Refused += resp.GetRefused()
 		if retried, ok := resp.(*pb.RetryTasksResponse); ok {
 			all.Ordered, all.Dependencies = all.Ordered+retried.GetOrdered(), all.Dependencies+retried.GetDependencies()

@@ -165,7 +165,7 @@ func checkedCalls(ctx context.Context, c *Client) map[string]func() error {
 		"Run":          func() error { return errorOf(c.Run(ctx, durable)) },
 		"Send":         func() error { return errorOf(c.Send(ctx, "a", Signal{Name: "message"})) },
 		"Wait":         func() error { return errorOf(c.Wait(ctx, "a")) },
-		"Watch":        func() error { return firstError(c.Watch(ctx, Watched{})) },
+		"Watch":        func() error { return firstError(c.Watch(ctx, Watched{All: true})) },
 		"Output":       func() error { return firstError(c.Output(ctx, "a", OutputOptions{})) },
 		"List":         func() error { return firstError(c.List(ctx, Filter{})) },
 		"Invoke": func() error {

@@ -58,11 +58,12 @@ func (c *Client) Run(ctx context.Context, t DurableTask) (Outcome, error) {
 	return out, err
 }
 
-// Watched selects the tasks of Watch. The zero value selects all tasks of this client's
-// principal, from now on.
+// Watched selects the tasks of Watch. The zero value selects none.
 type Watched struct {
 	// IDs names the tasks to watch, at most 1,000.
 	IDs []string
+	// All watches all tasks of the client's principal instead, from now on.
+	All bool
 	// After is the Seq of the last Change that the program has handled: Watch continues
 	// after it, also after a restart of the program or the balancer. It has no effect with
 	// IDs, whose current states always come first.
@@ -79,8 +80,8 @@ type Change struct {
 }
 
 // Watch yields the changes of enqueued tasks as they happen. With Watched.IDs, it yields
-// their current states first, and ends when all of them have their outcomes. Otherwise it
-// ends with ctx, or at the first error that it yields.
+// their current states first, and ends when all of them have their outcomes: at once if there
+// are none. With Watched.All it ends with ctx, or at the first error that it yields.
 //
 // If the connection breaks, or the balancer restarts, Watch continues on another one and
 // misses no outcome, but may yield a state twice. If a task changes faster than the loop
@@ -91,10 +92,13 @@ func (c *Client) Watch(ctx context.Context, w Watched) iter.Seq2[Change, error] 
 			yield(Change{}, c.errClosed(""))
 			return
 		}
+		if len(w.IDs) == 0 && !w.All {
+			return
+		}
 		watching, cancel := context.WithCancel(ctx)
 		defer cancel()
 		defer context.AfterFunc(c.life, cancel)()
-		req := &pb.WatchTasksRequest{TaskIds: w.IDs, All: len(w.IDs) == 0, AfterSeq: w.After}
+		req := &pb.WatchTasksRequest{TaskIds: w.IDs, All: w.All, AfterSeq: w.After}
 		trouble := func(err error) { c.opt.log.Info("watch broke: going on", "address", c.target, "error", err) }
 		for m, err := range retry.Watch(watching, c.tasks, req, trouble) {
 			switch {

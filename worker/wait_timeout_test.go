@@ -17,7 +17,7 @@ var question = worker.ChildTask{Function: "approve", Manual: true}
 // answer answers the child "ask" of the task "run".
 func (s *site) answer(result string) client.TaskInfo {
 	s.Helper()
-	for info, err := range s.List(s.Context(), client.Filter{ParentID: "run"}) {
+	for info, err := range s.List(s.Context(), client.Filter{ParentID: new("run")}) {
 		s.ok(err)
 		if info.ChildName == "ask" {
 			s.ok(errorOf(s.Answer(s.Context(), info.ID, []byte(result))))

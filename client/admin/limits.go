@@ -51,6 +51,10 @@ type FunctionLimits struct {
 	// MaxWait (1 ms to 24 h) ends a submitted task that has waited for so long without an attempt. Its
 	// error has the reason TASK_EXPIRED and a RetryAfter. Enqueued tasks wait on.
 	MaxWait time.Duration `json:"max_wait,omitzero"`
+
+	// Replace lets SetFunctionLimits remove the limits whose fields are zero. It is set in the result of
+	// Admin.FunctionLimits, which has all limits of its function.
+	Replace bool `json:"-"`
 }
 
 // Rate allows Count attempts (1 to 1,000,000) in each Per (1 ms to 24 h), evenly spaced.
@@ -132,19 +136,35 @@ func parseEnum[T ~int32](to *T, values map[string]int32, name string) error {
 func (a *Admin) FunctionLimits(ctx context.Context, function string) (l FunctionLimits, inFile bool, err error) {
 	resp := &pb.GetFunctionLimitsResponse{}
 	err = a.client.Invoke(ctx, pb.AdminService_GetFunctionLimits_FullMethodName, &pb.GetFunctionLimitsRequest{Function: function}, resp)
-	return functionLimitsOf(resp.GetLimits()), resp.GetInFile(), err
+	l = functionLimitsOf(resp.GetLimits())
+	l.Replace = err == nil
+	return l, resp.GetInFile(), err
 }
 
-// SetFunctionLimits replaces all limits of a function; zero limits remove them. They apply to
-// queued tasks too, and running tasks continue. They survive a restart, and reach all
-// balancers that share the store. The error has reason LIMITS if a value is out of range, and
-// LIMITS_IN_FILE if the balancer's file of --functions names the function.
+// SetFunctionLimits makes l the only limits of a function. If the function has a limit whose field in l is zero, the
+// call changes nothing and fails with the reason LIMITS_NOT_NAMED, unless l.Replace is set. To change some limits and
+// keep the others, call UpdateFunctionLimits, which also describes the other errors.
 func (a *Admin) SetFunctionLimits(ctx context.Context, function string, l FunctionLimits) error {
+	to := l.wire()
+	if l.Replace {
+		to.Balance, to.MaxWait = l.Balance.wire(), durationpb.New(l.MaxWait) // absent, they would be kept
+		req := &pb.SetFunctionLimitsRequest{Function: function, Limits: to}
+		return a.client.Invoke(ctx, pb.AdminService_SetFunctionLimits_FullMethodName, req, &pb.SetFunctionLimitsResponse{})
+	}
+	req := &pb.UpdateFunctionLimitsRequest{Function: function, Limits: to, RefuseUnnamed: true}
+	for field := range to.ProtoReflect().Range { // so that a rate keeps no old burst
+		req.Remove = append(req.Remove, string(field.Name()))
+	}
+	return a.updateLimits(ctx, req)
+}
+
+// wire converts the fields that are not zero.
+func (l *FunctionLimits) wire() *pb.FunctionLimits {
 	to := &pb.FunctionLimits{
 		MaxRunning: convert.Int32(l.MaxRunning), Rate: l.Rate.wire(), KeyMaxRunning: convert.Int32(l.KeyMaxRunning), KeyRate: l.KeyRate.wire(),
 		OnLimit: pb.OnLimit(l.OnLimit), Admit: pb.Admit(l.Admit), Scope: pb.Scope(l.Scope), KeyOrder: pb.KeyOrder(l.KeyOrder),
 		DefaultMaxAttempts: convert.Int32(l.DefaultMaxAttempts), DefaultAttemptTimeout: convert.Duration(l.DefaultAttemptTimeout), DefaultRetention: convert.Duration(l.DefaultRetention),
-		Balance: l.Balance.wire(), MaxWait: durationpb.New(l.MaxWait), // absent, they would be kept
+		Balance: pb.Balance(l.Balance), MaxWait: convert.Duration(l.MaxWait),
 	}
 	if l.KeyDebounce != 0 {
 		to.KeyDebounce = durationpb.New(l.KeyDebounce)
@@ -161,8 +181,7 @@ func (a *Admin) SetFunctionLimits(ctx context.Context, function string, l Functi
 	for _, w := range l.KeyWeights {
 		to.KeyWeights = append(to.KeyWeights, &pb.KeyWeight{Pattern: w.Pattern, Weight: convert.Int32(w.Weight)})
 	}
-	req := &pb.SetFunctionLimitsRequest{Function: function, Limits: to}
-	return a.client.Invoke(ctx, pb.AdminService_SetFunctionLimits_FullMethodName, req, &pb.SetFunctionLimitsResponse{})
+	return to
 }
 
 // Key is a key that is in use: it has queued or running tasks, or its rate has not yet earned
@@ -204,6 +223,9 @@ func (a *Admin) Keys(ctx context.Context, function string, n int, prefix string)
 }
 
 func (r Rate) wire() *pb.Rate {
+	if r == (Rate{}) {
+		return nil
+	}
 	return &pb.Rate{Count: convert.Int32(r.Count), Per: durationpb.New(r.Per), Burst: convert.Int32(r.Burst)}
 }
 

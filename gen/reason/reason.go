@@ -91,6 +91,9 @@ const (
 	TextAdapterLimit Reason = "TEXT_ADAPTER_LIMIT"
 	// FAILED_PRECONDITION: the limits of the function come from the balancer's file.
 	LimitsInFile Reason = "LIMITS_IN_FILE"
+	// FAILED_PRECONDITION: the function has a limit that the request does not name, and would remove.
+	// The metadata `limits` has the names of such limits, between commas.
+	LimitsNotNamed Reason = "LIMITS_NOT_NAMED"
 	// The call has neither a token nor a client certificate.
 	NoCredentials  Reason = "NO_CREDENTIALS"
 	BadToken       Reason = "BAD_TOKEN"
@@ -451,6 +454,7 @@ func (r Reason) Known() bool {
 		TextAdapterReplaced,
 		TextAdapterLimit,
 		LimitsInFile,
+		LimitsNotNamed,
 		NoCredentials,
 		BadToken,
 		TokenExpired,

@@ -37,6 +37,9 @@ type retrier struct {
 	refused atomic.Int64
 	// selection is nil unless bulk is set.
 	selection *selection
+	// finishedAfterCount reports whether a dependency or a dependent has ended after the dry run of a bulk retry. It
+	// is nil unless bulk is set.
+	finishedAfterCount func(*task.Record) bool
 	// ancestors has the IDs of those that a childRepair has retried, the parent first.
 	ancestors []string
 	// deletedRelatives has the task.RetryPlan.DeletedChildren of the highest of them.
@@ -97,6 +100,10 @@ func (r *retrier) mayRetry(ctx context.Context, t *task.Record) (inLine bool, _ 
 	}
 	if err := r.checkLimits(ctx, t); err != nil {
 		return false, err
+	}
+	if r.bulk && r.finishedAfterCount(t) {
+		return false, NewRefusal(codes.FailedPrecondition, reason.DependencyFailed,
+			"its dependency "+t.ID+" has ended after the dry run")
 	}
 	if r.keepsCancelled && t.Reason() == task.ReasonTaskCancelled && !r.did(t.ID) {
 		return false, NewRefusal(codes.FailedPrecondition, reason.DependencyFailed, "its dependency "+t.ID+" was cancelled by hand")

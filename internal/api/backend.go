@@ -118,6 +118,7 @@ type Details interface {
 type Limiter interface {
 	FunctionLimits(name string) (l task.FunctionLimits, inFile bool)
 	SetFunctionLimits(ctx context.Context, name string, l task.FunctionLimits) error
+	UpdateFunctionLimits(ctx context.Context, name string, update dispatch.LimitsUpdate) (task.FunctionLimits, error)
 	Keys(function, prefix string, limit int) (keys []dispatch.KeyInfo, total int)
 }
 

@@ -73,6 +73,8 @@ func (s *Tasks) RetryTasks(ctx context.Context, req *pb.RetryTasksRequest) (_ *p
 	if err := graph.mayInclude(ctx, "-"); err != nil {
 		return nil, failed(ctx, s.log.log, err)
 	}
+	countedAt := beginCount(ctx, req)
+	graph.finishedAfterCount = q.FinishedAfterCount
 	changing, cancel := graph.outlasting(ctx)
 	defer cancel()
 	graph.selection = &selection{selects: func(ctx context.Context, r *task.Record) bool { return s.selects(ctx, &q, r) }}
@@ -121,7 +123,7 @@ func (s *Tasks) RetryTasks(ctx context.Context, req *pb.RetryTasksRequest) (_ *p
 		return nil, failed(ctx, s.log.log, unfinished)
 	}
 	resp := &pb.RetryTasksResponse{Dependents: dependents, Ordered: ordered + overtaken, Refused: denied + refused, NextPageToken: b.next}
-	resp.WithCleanUps = withCleanUps
+	resp.WithCleanUps, resp.CountedAt = withCleanUps, countedAt
 	graph.count(resp, b, overtaken)
 	return resp, nil
 }
@@ -150,11 +152,10 @@ type bulk struct {
 }
 
 // changeAll calls change for each task in these states that the request selects and keep accepts.
-func (s *Tasks) changeAll(ctx context.Context, req interface {
-	GetFilter() *pb.TaskFilter
-	GetDryRun() bool
-	GetPageToken() string
-}, states task.States, keep func(*task.Record) bool, change func(context.Context, *task.Record) (bool, error)) (*bulk, error) {
+func (s *Tasks) changeAll(
+	ctx context.Context, req bulkRequest, states task.States, keep func(*task.Record) bool,
+	change func(context.Context, *task.Record) (bool, error),
+) (*bulk, error) {
 	q, err := changeable(ctx, req.GetFilter())
 	if err != nil {
 		return nil, err

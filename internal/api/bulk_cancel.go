@@ -26,6 +26,7 @@ func (s *Tasks) CancelTasks(ctx context.Context, req *pb.CancelTasksRequest) (_ 
 	if token != "" && !dry {
 		return s.cancelPage(ctx, q, token)
 	}
+	countedAt := beginCount(ctx, req)
 	var found []task.Record // all are listed before any is cancelled, since that changes the states of others
 	next, leftOut, err := s.scanRemovable(ctx, q, token, func(some []task.Record) error {
 		found = append(found, some...)
@@ -35,7 +36,9 @@ func (s *Tasks) CancelTasks(ctx context.Context, req *pb.CancelTasksRequest) (_ 
 	case err != nil:
 		return nil, err
 	case dry:
-		return cancelResponse(&bulk{matched: int64(len(found)), next: next}, leftOut), nil
+		resp := cancelResponse(&bulk{matched: int64(len(found)), next: next}, leftOut)
+		resp.CountedAt = countedAt
+		return resp, nil
 	}
 	if err := s.freeze(ctx, found); err != nil {
 		return nil, failed(ctx, s.log.log, err)

@@ -24,7 +24,8 @@ func (h *house) retriesAll(f *pb.TaskFilter, blocked int64, want *pb.RetryTasksR
 	h.t.Helper()
 	for _, dry := range []bool{true, false} {
 		got, err := h.tasks.RetryTasks(h.ctx, &pb.RetryTasksRequest{Filter: f, DryRun: dry, IncludeDependents: true})
-		if err != nil || !proto.Equal(got, want) {
+		want.CountedAt = got.GetCountedAt()
+		if err != nil || (got.GetCountedAt() != nil) != dry || !proto.Equal(got, want) {
 			h.t.Errorf("dry run %v: got %v, %v; want %v", dry, got, err, want)
 		}
 		want.Changed, want.Matched = want.GetMatched(), want.GetMatched()+blocked

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"time"
 
 	"reparto/internal/core/task"
 	"reparto/internal/engine/dispatch"
@@ -77,20 +78,25 @@ func (f *cleanUpFinder) spares(ctx context.Context, r *task.Record, named string
 }
 
 // unfinishedOf returns an unfinished clean-up (a compensating task) of the workflow `run`, if that workflow has ended
-// without success. In all other cases it returns nil.
+// without success. In all other cases it returns nil. Unless `since` is zero, a clean-up that has ended after that time
+// counts too.
 //
 // The caller must not delete a workflow that has such a clean-up. The balancer holds a clean-up back until the
 // workflow's handlers have stopped, and needs the workflow's record to do so. If the record were deleted, a refund
 // could start before the payment that it should undo.
-func (f *cleanUpFinder) unfinishedOf(ctx context.Context, run *task.Record) (*task.Record, error) {
+func (f *cleanUpFinder) unfinishedOf(ctx context.Context, run *task.Record, since time.Time) (*task.Record, error) {
 	if run.Run().CleanUps == 0 || !task.RetryableStates.Has(run.State) {
 		return nil, nil
 	}
 	q := task.Query{Parent: run.ID, ParentTask: run, Among: task.UnfinishedStates, Limit: maxPage}
+	if !since.IsZero() {
+		q.Among |= task.FinishedStates
+	}
 	for {
 		page, next, err := f.backend.ListTasks(ctx, q)
 		for i := range page {
-			if page[i].IsCleanUp() {
+			endedBefore := page[i].State.Terminal() && page[i].Finished.Before(since)
+			if page[i].IsCleanUp() && !endedBefore {
 				return &page[i], nil
 			}
 		}

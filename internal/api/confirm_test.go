@@ -50,6 +50,7 @@ func repeatedCalls() []repeatedCall {
 		{request: &pb.PauseFunctionRequest{Function: "f"}},
 		{request: &pb.ResumeFunctionRequest{Function: "f"}},
 		{request: &pb.SetFunctionLimitsRequest{Function: "f", Limits: &pb.FunctionLimits{MaxRunning: 1}}},
+		{request: &pb.UpdateFunctionLimitsRequest{Function: "f", Limits: &pb.FunctionLimits{MaxRunning: 1}}},
 		{request: &pb.PutScheduleRequest{Schedule: yearly}},
 		{request: &pb.PutScheduleRequest{Schedule: yearly, IfVersion: -1}, answer: codes.Aborted},
 		{request: &pb.DeleteScheduleRequest{ScheduleId: "s"}, answer: codes.NotFound},

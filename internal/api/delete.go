@@ -3,7 +3,9 @@ package api
 import (
 	"context"
 	"errors"
+	"maps"
 	"slices"
+	"time"
 
 	"google.golang.org/grpc/codes"
 
@@ -42,7 +44,7 @@ func (s *Tasks) delete(ctx context.Context, id string) error {
 		return dispatch.ErrNotFinished
 	}
 	if !admission.From(ctx).ChangesChildren() {
-		cleanUp, err := rights.cleanUps.unfinishedOf(ctx, r)
+		cleanUp, err := rights.cleanUps.unfinishedOf(ctx, r, time.Time{})
 		if err != nil {
 			return err
 		}
@@ -73,6 +75,7 @@ func (s *Tasks) DeleteTasks(ctx context.Context, req *pb.DeleteTasksRequest) (_ 
 		return nil, err
 	}
 	q.Among = task.FinishedStates
+	countedAt := beginCount(ctx, req)
 	b, needed := &bulk{}, 0
 	next, leftOut, err := s.scanRemovable(ctx, q, req.GetPageToken(), func(found []task.Record) error {
 		needs, err := s.needsInBulk(ctx, q, found)
@@ -97,7 +100,7 @@ func (s *Tasks) DeleteTasks(ctx context.Context, req *pb.DeleteTasksRequest) (_ 
 	}
 	return &pb.DeleteTasksResponse{
 		Matched: b.matched, Changed: b.changed.Load(), NextPageToken: next,
-		Needed: int64(needed), CleanUps: leftOut.cleanUps, Refused: leftOut.refused,
+		Needed: int64(needed), CleanUps: leftOut.cleanUps, Refused: leftOut.refused, CountedAt: countedAt,
 	}, nil
 }
 
@@ -110,15 +113,22 @@ func (s *Tasks) needsInBulk(ctx context.Context, q task.Query, found []task.Reco
 			return false
 		}
 		accepted, _ := others.accepts(ctx, r)
-		cleanUp, err := cleanUps.unfinishedOf(ctx, r)
+		cleanUp, err := cleanUps.unfinishedOf(ctx, r, q.CountedAt)
 		return accepted && cleanUp == nil && err == nil
 	}
 	needs, err := s.needs(ctx, found, isDeletedToo)
 	if err != nil {
 		return nil, err
 	}
+	if !q.CountedAt.IsZero() { // the dry run has left out what these tasks needed then
+		ended, err := s.backend.Waiters(ctx, found, q.FinishedAfterCount)
+		if err != nil {
+			return nil, err
+		}
+		maps.Copy(needs, ended)
+	}
 	for i := range found {
-		cleanUp, err := cleanUps.unfinishedOf(ctx, &found[i])
+		cleanUp, err := cleanUps.unfinishedOf(ctx, &found[i], q.CountedAt)
 		if err != nil {
 			return nil, err
 		}

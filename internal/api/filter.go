@@ -48,7 +48,7 @@ func readable(ctx context.Context, f *pb.TaskFilter) (task.Query, error) {
 // changeable converts a filter to a query for the tasks that the caller may change. The
 // filter must not be empty.
 func changeable(ctx context.Context, f *pb.TaskFilter) (task.Query, error) {
-	if proto.Size(f) == 0 {
+	if proto.Size(f) == proto.Size(&pb.TaskFilter{CountedAt: f.GetCountedAt()}) {
 		return task.Query{}, Invalid("filter", "is empty and would select all tasks; set at least one of its fields")
 	}
 	if unknown := f.ProtoReflect().GetUnknown(); len(unknown) > 0 {
@@ -61,6 +61,9 @@ func changeable(ctx context.Context, f *pb.TaskFilter) (task.Query, error) {
 	}
 	if f.GetChangedBefore().AsTime().IsZero() {
 		return task.Query{}, Invalid("filter", "has the year 1 as changed_before; give a time, or leave it out")
+	}
+	if f.GetCountedAt().AsTime().IsZero() {
+		return task.Query{}, Invalid("filter", "has the year 1 as counted_at; give the time of the dry run")
 	}
 	return owned(ctx, f, admission.From(ctx).MayChange("") == nil)
 }
@@ -125,6 +128,9 @@ func filterFromWire(f *pb.TaskFilter) (q task.Query, err error) {
 		return q, err
 	}
 	if q.ChangedBefore, err = timeFromWire(f.GetChangedBefore()); err != nil {
+		return q, err
+	}
+	if q.CountedAt, err = timeFromWire(f.GetCountedAt()); err != nil {
 		return q, err
 	}
 	q.EnqueuedBefore, err = timeFromWire(f.GetEnqueuedBefore())

@@ -24,7 +24,9 @@ func inAnHour(id, function string) *pb.EnqueueTask {
 
 func (h *house) rescheduleAll(req *pb.RescheduleTasksRequest, want *pb.RescheduleTasksResponse) {
 	h.t.Helper()
-	if got, err := h.tasks.RescheduleTasks(h.ctx, req); err != nil || !proto.Equal(got, want) {
+	got, err := h.tasks.RescheduleTasks(h.ctx, req)
+	want.CountedAt = got.GetCountedAt()
+	if err != nil || !proto.Equal(got, want) {
 		h.t.Fatalf("%v gives %v, %v; want %v", req, got, err, want)
 	}
 }

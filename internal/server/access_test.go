@@ -399,6 +399,10 @@ func (w *town) calls(theirs string) []row {
 			_, err := admin.SetFunctionLimits(ctx, &pb.SetFunctionLimitsRequest{Function: "idle"})
 			return err
 		}},
+		{"AdminService.UpdateFunctionLimits", func(ctx context.Context) error {
+			_, err := admin.UpdateFunctionLimits(ctx, &pb.UpdateFunctionLimitsRequest{Function: "idle"})
+			return err
+		}},
 		{"AdminService.ListKeys", func(ctx context.Context) error {
 			_, err := admin.ListKeys(ctx, &pb.ListKeysRequest{Function: "idle"})
 			return err

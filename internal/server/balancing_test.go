@@ -237,7 +237,7 @@ func TestSetFunctionLimits_RequestLacksBalanceOrMaxWait_KeepsThem(t *testing.T) 
 		if !b.hasLimits(admin.FunctionLimits{MaxRunning: 3}) {
 			t.Error("the SDK has not replaced all limits")
 		}
-		err := admin.New(b.Client).SetFunctionLimits(t.Context(), "f", admin.FunctionLimits{Balance: 9})
+		err := admin.New(b.Client).SetFunctionLimits(t.Context(), "f", admin.FunctionLimits{Balance: 9, Replace: true})
 		if e := wantReason(t, err, codes.InvalidArgument, "LIMITS"); !strings.Contains(e.Message, "least-busy or by-key") {
 			t.Error(e)
 		}

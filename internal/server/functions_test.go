@@ -33,6 +33,7 @@ func wantReason(t *testing.T, err error, code codes.Code, reason string) *client
 
 func (b *linked) setLimits(l admin.FunctionLimits) {
 	b.t.Helper()
+	l.Replace = true
 	if err := admin.New(b.Client).SetFunctionLimits(b.t.Context(), "f", l); err != nil {
 		b.t.Fatal(err)
 	}
@@ -40,6 +41,7 @@ func (b *linked) setLimits(l admin.FunctionLimits) {
 
 func (b *linked) hasLimits(want admin.FunctionLimits) bool {
 	got, _, err := admin.New(b.Client).FunctionLimits(b.t.Context(), "f")
+	want.Replace = true
 	return err == nil && reflect.DeepEqual(got, want)
 }
 

@@ -29,7 +29,7 @@ func TestKeepLatest_SetInACluster_NeedsAScope(t *testing.T) {
 		{at: shared, scope: admin.ScopeBalancer},
 		{at: shared}, // as when it is read and written back
 	} {
-		limits := admin.FunctionLimits{OnLimit: admin.KeepLatest, Scope: step.scope, KeyMaxRunning: 1}
+		limits := admin.FunctionLimits{OnLimit: admin.KeepLatest, Scope: step.scope, KeyMaxRunning: 1, Replace: true}
 		err := step.at.SetFunctionLimits(t.Context(), "f", limits)
 		if strings.Contains(fmt.Sprint(err), scopeRefusal) != step.refused || err != nil && !step.refused {
 			t.Errorf("step %d: %v", i, err)

@@ -82,7 +82,7 @@ func TestUnique_AnyLimit_DropsOnlyDuplicates(t *testing.T) {
 		u := startUniqueJobs(t)
 		u.check(nil, admin.New(u.c).SetFunctionLimits(t.Context(), "f", limits))
 		u.check(u.job.EnqueueAll(t.Context(), u.c, []int{1, 1, 2}))
-		u.check(nil, admin.New(u.c).SetFunctionLimits(t.Context(), "f", admin.FunctionLimits{MaxRunning: 4}))
+		u.check(nil, admin.New(u.c).SetFunctionLimits(t.Context(), "f", admin.FunctionLimits{MaxRunning: 4, Replace: true}))
 		u.enqueue(2)
 		u.wantTasks(1, 2)
 	}

@@ -114,7 +114,7 @@ func TestDeleteTasks_OnlyUnfinishedJobs_Warns(t *testing.T) {
 	remove(client.Filter{Function: "f", State: client.Failed})
 	remove(client.Filter{Function: "other"})
 	w.want()
-	remove(client.Filter{IDPrefix: "w"})
+	remove(client.Filter{IDPrefix: new("w")})
 	remove(client.Filter{Function: "other", State: client.Scheduled})
 	w.want("function=f task_id=waits.*CancelTasks", "function=other")
 }

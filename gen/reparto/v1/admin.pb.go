@@ -3718,6 +3718,128 @@ func (*SetFunctionLimitsResponse) Descriptor() ([]byte, []int) {
 	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{36}
 }
 
+// UpdateFunctionLimitsRequest names a limit by a value in `limits`, or by an entry in `remove`.
+type UpdateFunctionLimitsRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// As in SetFunctionLimitsRequest.
+	Function string `protobuf:"bytes,1,opt,name=function,proto3" json:"function,omitempty"`
+	// Each field that is not 0, empty or absent replaces that limit; a list is replaced as a whole.
+	// `rate` and `key_rate` have two parts, of which each stays if it is 0: `count` with `per`, and `burst`.
+	Limits *FunctionLimits `protobuf:"bytes,2,opt,name=limits,proto3" json:"limits,omitempty"`
+	// The limits to remove before `limits` apply, by the names of the fields of FunctionLimits, such as
+	// "key_order". "rate.burst" and "key_rate.burst" remove only a burst.
+	Remove []string `protobuf:"bytes,3,rep,name=remove,proto3" json:"remove,omitempty"`
+	// Change nothing, and fail with FAILED_PRECONDITION · LIMITS_NOT_NAMED, if the function has a limit
+	// that the request does not name.
+	RefuseUnnamed bool `protobuf:"varint,4,opt,name=refuse_unnamed,json=refuseUnnamed,proto3" json:"refuse_unnamed,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *UpdateFunctionLimitsRequest) Reset() {
+	*x = UpdateFunctionLimitsRequest{}
+	mi := &file_reparto_v1_admin_proto_msgTypes[37]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UpdateFunctionLimitsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UpdateFunctionLimitsRequest) ProtoMessage() {}
+
+func (x *UpdateFunctionLimitsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_reparto_v1_admin_proto_msgTypes[37]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UpdateFunctionLimitsRequest.ProtoReflect.Descriptor instead.
+func (*UpdateFunctionLimitsRequest) Descriptor() ([]byte, []int) {
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{37}
+}
+
+func (x *UpdateFunctionLimitsRequest) GetFunction() string {
+	if x != nil {
+		return x.Function
+	}
+	return ""
+}
+
+func (x *UpdateFunctionLimitsRequest) GetLimits() *FunctionLimits {
+	if x != nil {
+		return x.Limits
+	}
+	return nil
+}
+
+func (x *UpdateFunctionLimitsRequest) GetRemove() []string {
+	if x != nil {
+		return x.Remove
+	}
+	return nil
+}
+
+func (x *UpdateFunctionLimitsRequest) GetRefuseUnnamed() bool {
+	if x != nil {
+		return x.RefuseUnnamed
+	}
+	return false
+}
+
+// UpdateFunctionLimitsResponse has the result of the change.
+type UpdateFunctionLimitsResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Absent if the function has none.
+	Limits        *FunctionLimits `protobuf:"bytes,1,opt,name=limits,proto3" json:"limits,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *UpdateFunctionLimitsResponse) Reset() {
+	*x = UpdateFunctionLimitsResponse{}
+	mi := &file_reparto_v1_admin_proto_msgTypes[38]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UpdateFunctionLimitsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UpdateFunctionLimitsResponse) ProtoMessage() {}
+
+func (x *UpdateFunctionLimitsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_reparto_v1_admin_proto_msgTypes[38]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UpdateFunctionLimitsResponse.ProtoReflect.Descriptor instead.
+func (*UpdateFunctionLimitsResponse) Descriptor() ([]byte, []int) {
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{38}
+}
+
+func (x *UpdateFunctionLimitsResponse) GetLimits() *FunctionLimits {
+	if x != nil {
+		return x.Limits
+	}
+	return nil
+}
+
 type GetFunctionLimitsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// [A-Za-z0-9._/-]{1,128}.
@@ -3728,7 +3850,7 @@ type GetFunctionLimitsRequest struct {
 
 func (x *GetFunctionLimitsRequest) Reset() {
 	*x = GetFunctionLimitsRequest{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[37]
+	mi := &file_reparto_v1_admin_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3740,7 +3862,7 @@ func (x *GetFunctionLimitsRequest) String() string {
 func (*GetFunctionLimitsRequest) ProtoMessage() {}
 
 func (x *GetFunctionLimitsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[37]
+	mi := &file_reparto_v1_admin_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3753,7 +3875,7 @@ func (x *GetFunctionLimitsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetFunctionLimitsRequest.ProtoReflect.Descriptor instead.
 func (*GetFunctionLimitsRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{37}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *GetFunctionLimitsRequest) GetFunction() string {
@@ -3767,7 +3889,7 @@ type GetFunctionLimitsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Absent if the function has none.
 	Limits *FunctionLimits `protobuf:"bytes,1,opt,name=limits,proto3" json:"limits,omitempty"`
-	// The balancer's file of --functions names the function, so SetFunctionLimits is refused.
+	// The balancer's file of --functions names the function, so a change is refused.
 	InFile        bool `protobuf:"varint,2,opt,name=in_file,json=inFile,proto3" json:"in_file,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3775,7 +3897,7 @@ type GetFunctionLimitsResponse struct {
 
 func (x *GetFunctionLimitsResponse) Reset() {
 	*x = GetFunctionLimitsResponse{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[38]
+	mi := &file_reparto_v1_admin_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3787,7 +3909,7 @@ func (x *GetFunctionLimitsResponse) String() string {
 func (*GetFunctionLimitsResponse) ProtoMessage() {}
 
 func (x *GetFunctionLimitsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[38]
+	mi := &file_reparto_v1_admin_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3800,7 +3922,7 @@ func (x *GetFunctionLimitsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetFunctionLimitsResponse.ProtoReflect.Descriptor instead.
 func (*GetFunctionLimitsResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{38}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *GetFunctionLimitsResponse) GetLimits() *FunctionLimits {
@@ -3834,7 +3956,7 @@ type ListKeysRequest struct {
 
 func (x *ListKeysRequest) Reset() {
 	*x = ListKeysRequest{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[39]
+	mi := &file_reparto_v1_admin_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3846,7 +3968,7 @@ func (x *ListKeysRequest) String() string {
 func (*ListKeysRequest) ProtoMessage() {}
 
 func (x *ListKeysRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[39]
+	mi := &file_reparto_v1_admin_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3859,7 +3981,7 @@ func (x *ListKeysRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListKeysRequest.ProtoReflect.Descriptor instead.
 func (*ListKeysRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{39}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *ListKeysRequest) GetFunction() string {
@@ -3903,7 +4025,7 @@ type ListKeysResponse struct {
 
 func (x *ListKeysResponse) Reset() {
 	*x = ListKeysResponse{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[40]
+	mi := &file_reparto_v1_admin_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3915,7 +4037,7 @@ func (x *ListKeysResponse) String() string {
 func (*ListKeysResponse) ProtoMessage() {}
 
 func (x *ListKeysResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[40]
+	mi := &file_reparto_v1_admin_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3928,7 +4050,7 @@ func (x *ListKeysResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListKeysResponse.ProtoReflect.Descriptor instead.
 func (*ListKeysResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{40}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *ListKeysResponse) GetKeys() []*Key {
@@ -3978,7 +4100,7 @@ type Key struct {
 
 func (x *Key) Reset() {
 	*x = Key{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[41]
+	mi := &file_reparto_v1_admin_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3990,7 +4112,7 @@ func (x *Key) String() string {
 func (*Key) ProtoMessage() {}
 
 func (x *Key) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[41]
+	mi := &file_reparto_v1_admin_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4003,7 +4125,7 @@ func (x *Key) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Key.ProtoReflect.Descriptor instead.
 func (*Key) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{41}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *Key) GetKey() string {
@@ -4079,7 +4201,7 @@ type DrainWorkerRequest struct {
 
 func (x *DrainWorkerRequest) Reset() {
 	*x = DrainWorkerRequest{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[42]
+	mi := &file_reparto_v1_admin_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4091,7 +4213,7 @@ func (x *DrainWorkerRequest) String() string {
 func (*DrainWorkerRequest) ProtoMessage() {}
 
 func (x *DrainWorkerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[42]
+	mi := &file_reparto_v1_admin_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4104,7 +4226,7 @@ func (x *DrainWorkerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainWorkerRequest.ProtoReflect.Descriptor instead.
 func (*DrainWorkerRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{42}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *DrainWorkerRequest) GetWorkerId() string {
@@ -4127,7 +4249,7 @@ type DrainWorkerResponse struct {
 
 func (x *DrainWorkerResponse) Reset() {
 	*x = DrainWorkerResponse{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[43]
+	mi := &file_reparto_v1_admin_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4139,7 +4261,7 @@ func (x *DrainWorkerResponse) String() string {
 func (*DrainWorkerResponse) ProtoMessage() {}
 
 func (x *DrainWorkerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[43]
+	mi := &file_reparto_v1_admin_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4152,7 +4274,7 @@ func (x *DrainWorkerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainWorkerResponse.ProtoReflect.Descriptor instead.
 func (*DrainWorkerResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{43}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *DrainWorkerResponse) GetNodes() []string {
@@ -4177,7 +4299,7 @@ type CreateCheckpointRequest struct {
 
 func (x *CreateCheckpointRequest) Reset() {
 	*x = CreateCheckpointRequest{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[44]
+	mi := &file_reparto_v1_admin_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4189,7 +4311,7 @@ func (x *CreateCheckpointRequest) String() string {
 func (*CreateCheckpointRequest) ProtoMessage() {}
 
 func (x *CreateCheckpointRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[44]
+	mi := &file_reparto_v1_admin_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4202,7 +4324,7 @@ func (x *CreateCheckpointRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateCheckpointRequest.ProtoReflect.Descriptor instead.
 func (*CreateCheckpointRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{44}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{46}
 }
 
 type CreateCheckpointResponse struct {
@@ -4215,7 +4337,7 @@ type CreateCheckpointResponse struct {
 
 func (x *CreateCheckpointResponse) Reset() {
 	*x = CreateCheckpointResponse{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[45]
+	mi := &file_reparto_v1_admin_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4227,7 +4349,7 @@ func (x *CreateCheckpointResponse) String() string {
 func (*CreateCheckpointResponse) ProtoMessage() {}
 
 func (x *CreateCheckpointResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[45]
+	mi := &file_reparto_v1_admin_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4240,7 +4362,7 @@ func (x *CreateCheckpointResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateCheckpointResponse.ProtoReflect.Descriptor instead.
 func (*CreateCheckpointResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{45}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *CreateCheckpointResponse) GetDirectory() string {
@@ -4264,7 +4386,7 @@ type ListTextPeersRequest struct {
 
 func (x *ListTextPeersRequest) Reset() {
 	*x = ListTextPeersRequest{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[46]
+	mi := &file_reparto_v1_admin_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4276,7 +4398,7 @@ func (x *ListTextPeersRequest) String() string {
 func (*ListTextPeersRequest) ProtoMessage() {}
 
 func (x *ListTextPeersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[46]
+	mi := &file_reparto_v1_admin_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4289,7 +4411,7 @@ func (x *ListTextPeersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTextPeersRequest.ProtoReflect.Descriptor instead.
 func (*ListTextPeersRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{46}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *ListTextPeersRequest) GetPageSize() int32 {
@@ -4326,7 +4448,7 @@ type ListTextPeersResponse struct {
 
 func (x *ListTextPeersResponse) Reset() {
 	*x = ListTextPeersResponse{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[47]
+	mi := &file_reparto_v1_admin_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4338,7 +4460,7 @@ func (x *ListTextPeersResponse) String() string {
 func (*ListTextPeersResponse) ProtoMessage() {}
 
 func (x *ListTextPeersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[47]
+	mi := &file_reparto_v1_admin_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4351,7 +4473,7 @@ func (x *ListTextPeersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTextPeersResponse.ProtoReflect.Descriptor instead.
 func (*ListTextPeersResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{47}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *ListTextPeersResponse) GetTextPeers() []*TextPeer {
@@ -4401,7 +4523,7 @@ type TextPeer struct {
 
 func (x *TextPeer) Reset() {
 	*x = TextPeer{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[48]
+	mi := &file_reparto_v1_admin_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4413,7 +4535,7 @@ func (x *TextPeer) String() string {
 func (*TextPeer) ProtoMessage() {}
 
 func (x *TextPeer) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[48]
+	mi := &file_reparto_v1_admin_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4426,7 +4548,7 @@ func (x *TextPeer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TextPeer.ProtoReflect.Descriptor instead.
 func (*TextPeer) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{48}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *TextPeer) GetAdapterId() string {
@@ -4501,7 +4623,7 @@ type ReportTextPeersRequest struct {
 
 func (x *ReportTextPeersRequest) Reset() {
 	*x = ReportTextPeersRequest{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[49]
+	mi := &file_reparto_v1_admin_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4513,7 +4635,7 @@ func (x *ReportTextPeersRequest) String() string {
 func (*ReportTextPeersRequest) ProtoMessage() {}
 
 func (x *ReportTextPeersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[49]
+	mi := &file_reparto_v1_admin_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4526,7 +4648,7 @@ func (x *ReportTextPeersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportTextPeersRequest.ProtoReflect.Descriptor instead.
 func (*ReportTextPeersRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{49}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *ReportTextPeersRequest) GetAdapterId() string {
@@ -4558,7 +4680,7 @@ type ReportTextPeersResponse struct {
 
 func (x *ReportTextPeersResponse) Reset() {
 	*x = ReportTextPeersResponse{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[50]
+	mi := &file_reparto_v1_admin_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4570,7 +4692,7 @@ func (x *ReportTextPeersResponse) String() string {
 func (*ReportTextPeersResponse) ProtoMessage() {}
 
 func (x *ReportTextPeersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[50]
+	mi := &file_reparto_v1_admin_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4583,7 +4705,7 @@ func (x *ReportTextPeersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportTextPeersResponse.ProtoReflect.Descriptor instead.
 func (*ReportTextPeersResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{50}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{52}
 }
 
 type GetServerInfoRequest struct {
@@ -4598,7 +4720,7 @@ type GetServerInfoRequest struct {
 
 func (x *GetServerInfoRequest) Reset() {
 	*x = GetServerInfoRequest{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[51]
+	mi := &file_reparto_v1_admin_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4610,7 +4732,7 @@ func (x *GetServerInfoRequest) String() string {
 func (*GetServerInfoRequest) ProtoMessage() {}
 
 func (x *GetServerInfoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[51]
+	mi := &file_reparto_v1_admin_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4623,7 +4745,7 @@ func (x *GetServerInfoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetServerInfoRequest.ProtoReflect.Descriptor instead.
 func (*GetServerInfoRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{51}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *GetServerInfoRequest) GetCluster() bool {
@@ -4687,7 +4809,7 @@ type GetServerInfoResponse struct {
 
 func (x *GetServerInfoResponse) Reset() {
 	*x = GetServerInfoResponse{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[52]
+	mi := &file_reparto_v1_admin_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4699,7 +4821,7 @@ func (x *GetServerInfoResponse) String() string {
 func (*GetServerInfoResponse) ProtoMessage() {}
 
 func (x *GetServerInfoResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[52]
+	mi := &file_reparto_v1_admin_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4712,7 +4834,7 @@ func (x *GetServerInfoResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetServerInfoResponse.ProtoReflect.Descriptor instead.
 func (*GetServerInfoResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{52}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *GetServerInfoResponse) GetVersion() string {
@@ -4890,7 +5012,7 @@ type Stall struct {
 
 func (x *Stall) Reset() {
 	*x = Stall{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[53]
+	mi := &file_reparto_v1_admin_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4902,7 +5024,7 @@ func (x *Stall) String() string {
 func (*Stall) ProtoMessage() {}
 
 func (x *Stall) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[53]
+	mi := &file_reparto_v1_admin_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4915,7 +5037,7 @@ func (x *Stall) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stall.ProtoReflect.Descriptor instead.
 func (*Stall) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{53}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *Stall) GetKind() string {
@@ -4987,7 +5109,7 @@ type ServerLimits struct {
 
 func (x *ServerLimits) Reset() {
 	*x = ServerLimits{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[54]
+	mi := &file_reparto_v1_admin_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4999,7 +5121,7 @@ func (x *ServerLimits) String() string {
 func (*ServerLimits) ProtoMessage() {}
 
 func (x *ServerLimits) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[54]
+	mi := &file_reparto_v1_admin_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5012,7 +5134,7 @@ func (x *ServerLimits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServerLimits.ProtoReflect.Descriptor instead.
 func (*ServerLimits) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{54}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *ServerLimits) GetMaxPayloadBytes() int64 {
@@ -5107,7 +5229,7 @@ type GetSettingsRequest struct {
 
 func (x *GetSettingsRequest) Reset() {
 	*x = GetSettingsRequest{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[55]
+	mi := &file_reparto_v1_admin_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5119,7 +5241,7 @@ func (x *GetSettingsRequest) String() string {
 func (*GetSettingsRequest) ProtoMessage() {}
 
 func (x *GetSettingsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[55]
+	mi := &file_reparto_v1_admin_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5132,7 +5254,7 @@ func (x *GetSettingsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSettingsRequest.ProtoReflect.Descriptor instead.
 func (*GetSettingsRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{55}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{57}
 }
 
 type GetSettingsResponse struct {
@@ -5147,7 +5269,7 @@ type GetSettingsResponse struct {
 
 func (x *GetSettingsResponse) Reset() {
 	*x = GetSettingsResponse{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[56]
+	mi := &file_reparto_v1_admin_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5159,7 +5281,7 @@ func (x *GetSettingsResponse) String() string {
 func (*GetSettingsResponse) ProtoMessage() {}
 
 func (x *GetSettingsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[56]
+	mi := &file_reparto_v1_admin_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5172,7 +5294,7 @@ func (x *GetSettingsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSettingsResponse.ProtoReflect.Descriptor instead.
 func (*GetSettingsResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{56}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *GetSettingsResponse) GetSettings() []*Setting {
@@ -5204,7 +5326,7 @@ type Setting struct {
 
 func (x *Setting) Reset() {
 	*x = Setting{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[57]
+	mi := &file_reparto_v1_admin_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5216,7 +5338,7 @@ func (x *Setting) String() string {
 func (*Setting) ProtoMessage() {}
 
 func (x *Setting) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[57]
+	mi := &file_reparto_v1_admin_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5229,7 +5351,7 @@ func (x *Setting) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Setting.ProtoReflect.Descriptor instead.
 func (*Setting) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{57}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *Setting) GetName() string {
@@ -5280,7 +5402,7 @@ type Principal struct {
 
 func (x *Principal) Reset() {
 	*x = Principal{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[58]
+	mi := &file_reparto_v1_admin_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5292,7 +5414,7 @@ func (x *Principal) String() string {
 func (*Principal) ProtoMessage() {}
 
 func (x *Principal) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[58]
+	mi := &file_reparto_v1_admin_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5305,7 +5427,7 @@ func (x *Principal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Principal.ProtoReflect.Descriptor instead.
 func (*Principal) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{58}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *Principal) GetName() string {
@@ -5386,7 +5508,7 @@ type ListNodesRequest struct {
 
 func (x *ListNodesRequest) Reset() {
 	*x = ListNodesRequest{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[59]
+	mi := &file_reparto_v1_admin_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5398,7 +5520,7 @@ func (x *ListNodesRequest) String() string {
 func (*ListNodesRequest) ProtoMessage() {}
 
 func (x *ListNodesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[59]
+	mi := &file_reparto_v1_admin_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5411,7 +5533,7 @@ func (x *ListNodesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNodesRequest.ProtoReflect.Descriptor instead.
 func (*ListNodesRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{59}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{61}
 }
 
 type ListNodesResponse struct {
@@ -5426,7 +5548,7 @@ type ListNodesResponse struct {
 
 func (x *ListNodesResponse) Reset() {
 	*x = ListNodesResponse{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[60]
+	mi := &file_reparto_v1_admin_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5438,7 +5560,7 @@ func (x *ListNodesResponse) String() string {
 func (*ListNodesResponse) ProtoMessage() {}
 
 func (x *ListNodesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[60]
+	mi := &file_reparto_v1_admin_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5451,7 +5573,7 @@ func (x *ListNodesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNodesResponse.ProtoReflect.Descriptor instead.
 func (*ListNodesResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{60}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *ListNodesResponse) GetNodes() []*Node {
@@ -5496,7 +5618,7 @@ type Node struct {
 
 func (x *Node) Reset() {
 	*x = Node{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[61]
+	mi := &file_reparto_v1_admin_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5508,7 +5630,7 @@ func (x *Node) String() string {
 func (*Node) ProtoMessage() {}
 
 func (x *Node) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[61]
+	mi := &file_reparto_v1_admin_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5521,7 +5643,7 @@ func (x *Node) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Node.ProtoReflect.Descriptor instead.
 func (*Node) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{61}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *Node) GetName() string {
@@ -5614,7 +5736,7 @@ type NodeLink struct {
 
 func (x *NodeLink) Reset() {
 	*x = NodeLink{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[62]
+	mi := &file_reparto_v1_admin_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5626,7 +5748,7 @@ func (x *NodeLink) String() string {
 func (*NodeLink) ProtoMessage() {}
 
 func (x *NodeLink) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[62]
+	mi := &file_reparto_v1_admin_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5639,7 +5761,7 @@ func (x *NodeLink) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeLink.ProtoReflect.Descriptor instead.
 func (*NodeLink) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{62}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *NodeLink) GetConnected() bool {
@@ -5717,7 +5839,7 @@ type Journal struct {
 
 func (x *Journal) Reset() {
 	*x = Journal{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[63]
+	mi := &file_reparto_v1_admin_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5729,7 +5851,7 @@ func (x *Journal) String() string {
 func (*Journal) ProtoMessage() {}
 
 func (x *Journal) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[63]
+	mi := &file_reparto_v1_admin_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5742,7 +5864,7 @@ func (x *Journal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Journal.ProtoReflect.Descriptor instead.
 func (*Journal) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{63}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *Journal) GetId() uint32 {
@@ -6060,7 +6182,14 @@ const file_reparto_v1_admin_proto_rawDesc = "" +
 	"\x18SetFunctionLimitsRequest\x12\x1a\n" +
 	"\bfunction\x18\x01 \x01(\tR\bfunction\x122\n" +
 	"\x06limits\x18\x02 \x01(\v2\x1a.reparto.v1.FunctionLimitsR\x06limits\"\x1b\n" +
-	"\x19SetFunctionLimitsResponse\"6\n" +
+	"\x19SetFunctionLimitsResponse\"\xac\x01\n" +
+	"\x1bUpdateFunctionLimitsRequest\x12\x1a\n" +
+	"\bfunction\x18\x01 \x01(\tR\bfunction\x122\n" +
+	"\x06limits\x18\x02 \x01(\v2\x1a.reparto.v1.FunctionLimitsR\x06limits\x12\x16\n" +
+	"\x06remove\x18\x03 \x03(\tR\x06remove\x12%\n" +
+	"\x0erefuse_unnamed\x18\x04 \x01(\bR\rrefuseUnnamed\"R\n" +
+	"\x1cUpdateFunctionLimitsResponse\x122\n" +
+	"\x06limits\x18\x01 \x01(\v2\x1a.reparto.v1.FunctionLimitsR\x06limits\"6\n" +
 	"\x18GetFunctionLimitsRequest\x12\x1a\n" +
 	"\bfunction\x18\x01 \x01(\tR\bfunction\"h\n" +
 	"\x19GetFunctionLimitsResponse\x122\n" +
@@ -6274,7 +6403,7 @@ const file_reparto_v1_admin_proto_rawDesc = "" +
 	"\fTextPeerKind\x12\x1e\n" +
 	"\x1aTEXT_PEER_KIND_UNSPECIFIED\x10\x00\x12\x19\n" +
 	"\x15TEXT_PEER_KIND_CLIENT\x10\x01\x12\x19\n" +
-	"\x15TEXT_PEER_KIND_WORKER\x10\x022\xc0\r\n" +
+	"\x15TEXT_PEER_KIND_WORKER\x10\x022\xbb\x0e\n" +
 	"\fAdminService\x12^\n" +
 	"\vListWorkers\x12\x1e.reparto.v1.ListWorkersRequest\x1a\x1f.reparto.v1.ListWorkersResponse\"\x0e\xf2\xf1(\aobserve\x90\x02\x01\x12d\n" +
 	"\rListFunctions\x12 .reparto.v1.ListFunctionsRequest\x1a!.reparto.v1.ListFunctionsResponse\"\x0e\xf2\xf1(\aobserve\x90\x02\x01\x12R\n" +
@@ -6287,6 +6416,8 @@ const file_reparto_v1_admin_proto_rawDesc = "" +
 	"\x0eResumeFunction\x12!.reparto.v1.ResumeFunctionRequest\x1a\".reparto.v1.ResumeFunctionResponse\"\x0e\xf2\xf1(\n" +
 	"administer\x12p\n" +
 	"\x11SetFunctionLimits\x12$.reparto.v1.SetFunctionLimitsRequest\x1a%.reparto.v1.SetFunctionLimitsResponse\"\x0e\xf2\xf1(\n" +
+	"administer\x12y\n" +
+	"\x14UpdateFunctionLimits\x12'.reparto.v1.UpdateFunctionLimitsRequest\x1a(.reparto.v1.UpdateFunctionLimitsResponse\"\x0e\xf2\xf1(\n" +
 	"administer\x12p\n" +
 	"\x11GetFunctionLimits\x12$.reparto.v1.GetFunctionLimitsRequest\x1a%.reparto.v1.GetFunctionLimitsResponse\"\x0e\xf2\xf1(\aobserve\x90\x02\x01\x12U\n" +
 	"\bListKeys\x12\x1b.reparto.v1.ListKeysRequest\x1a\x1c.reparto.v1.ListKeysResponse\"\x0e\xf2\xf1(\aobserve\x90\x02\x01\x12^\n" +
@@ -6314,135 +6445,137 @@ func file_reparto_v1_admin_proto_rawDescGZIP() []byte {
 }
 
 var file_reparto_v1_admin_proto_enumTypes = make([]protoimpl.EnumInfo, 8)
-var file_reparto_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 67)
+var file_reparto_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 69)
 var file_reparto_v1_admin_proto_goTypes = []any{
-	(Concern)(0),                       // 0: reparto.v1.Concern
-	(CallOutcome)(0),                   // 1: reparto.v1.CallOutcome
-	(Balance)(0),                       // 2: reparto.v1.Balance
-	(Scope)(0),                         // 3: reparto.v1.Scope
-	(KeyOrder)(0),                      // 4: reparto.v1.KeyOrder
-	(OnLimit)(0),                       // 5: reparto.v1.OnLimit
-	(Admit)(0),                         // 6: reparto.v1.Admit
-	(TextPeerKind)(0),                  // 7: reparto.v1.TextPeerKind
-	(*Coverage)(nil),                   // 8: reparto.v1.Coverage
-	(*ListWorkersRequest)(nil),         // 9: reparto.v1.ListWorkersRequest
-	(*ListWorkersResponse)(nil),        // 10: reparto.v1.ListWorkersResponse
-	(*CrashLoop)(nil),                  // 11: reparto.v1.CrashLoop
-	(*Worker)(nil),                     // 12: reparto.v1.Worker
-	(*WorkerFigures)(nil),              // 13: reparto.v1.WorkerFigures
-	(*RecentError)(nil),                // 14: reparto.v1.RecentError
-	(*GetPoolRequest)(nil),             // 15: reparto.v1.GetPoolRequest
-	(*GetPoolResponse)(nil),            // 16: reparto.v1.GetPoolResponse
-	(*CallErrors)(nil),                 // 17: reparto.v1.CallErrors
-	(*CallRates)(nil),                  // 18: reparto.v1.CallRates
-	(*ListProblemsRequest)(nil),        // 19: reparto.v1.ListProblemsRequest
-	(*ListProblemsResponse)(nil),       // 20: reparto.v1.ListProblemsResponse
-	(*UncheckedArea)(nil),              // 21: reparto.v1.UncheckedArea
-	(*Problem)(nil),                    // 22: reparto.v1.Problem
-	(*ProblemDetail)(nil),              // 23: reparto.v1.ProblemDetail
-	(*ProblemError)(nil),               // 24: reparto.v1.ProblemError
-	(*ListPoolProblemsRequest)(nil),    // 25: reparto.v1.ListPoolProblemsRequest
-	(*ListPoolProblemsResponse)(nil),   // 26: reparto.v1.ListPoolProblemsResponse
-	(*PoolProblem)(nil),                // 27: reparto.v1.PoolProblem
-	(*Running)(nil),                    // 28: reparto.v1.Running
-	(*ListFunctionsRequest)(nil),       // 29: reparto.v1.ListFunctionsRequest
-	(*ListFunctionsResponse)(nil),      // 30: reparto.v1.ListFunctionsResponse
-	(*Function)(nil),                   // 31: reparto.v1.Function
-	(*HttpStatusCount)(nil),            // 32: reparto.v1.HttpStatusCount
-	(*Latency)(nil),                    // 33: reparto.v1.Latency
-	(*PauseFunctionRequest)(nil),       // 34: reparto.v1.PauseFunctionRequest
-	(*PauseFunctionResponse)(nil),      // 35: reparto.v1.PauseFunctionResponse
-	(*ResumeFunctionRequest)(nil),      // 36: reparto.v1.ResumeFunctionRequest
-	(*ResumeFunctionResponse)(nil),     // 37: reparto.v1.ResumeFunctionResponse
-	(*FunctionLimits)(nil),             // 38: reparto.v1.FunctionLimits
-	(*KeyMaxRunning)(nil),              // 39: reparto.v1.KeyMaxRunning
-	(*KeyRate)(nil),                    // 40: reparto.v1.KeyRate
-	(*Rate)(nil),                       // 41: reparto.v1.Rate
-	(*KeyWeight)(nil),                  // 42: reparto.v1.KeyWeight
-	(*SetFunctionLimitsRequest)(nil),   // 43: reparto.v1.SetFunctionLimitsRequest
-	(*SetFunctionLimitsResponse)(nil),  // 44: reparto.v1.SetFunctionLimitsResponse
-	(*GetFunctionLimitsRequest)(nil),   // 45: reparto.v1.GetFunctionLimitsRequest
-	(*GetFunctionLimitsResponse)(nil),  // 46: reparto.v1.GetFunctionLimitsResponse
-	(*ListKeysRequest)(nil),            // 47: reparto.v1.ListKeysRequest
-	(*ListKeysResponse)(nil),           // 48: reparto.v1.ListKeysResponse
-	(*Key)(nil),                        // 49: reparto.v1.Key
-	(*DrainWorkerRequest)(nil),         // 50: reparto.v1.DrainWorkerRequest
-	(*DrainWorkerResponse)(nil),        // 51: reparto.v1.DrainWorkerResponse
-	(*CreateCheckpointRequest)(nil),    // 52: reparto.v1.CreateCheckpointRequest
-	(*CreateCheckpointResponse)(nil),   // 53: reparto.v1.CreateCheckpointResponse
-	(*ListTextPeersRequest)(nil),       // 54: reparto.v1.ListTextPeersRequest
-	(*ListTextPeersResponse)(nil),      // 55: reparto.v1.ListTextPeersResponse
-	(*TextPeer)(nil),                   // 56: reparto.v1.TextPeer
-	(*ReportTextPeersRequest)(nil),     // 57: reparto.v1.ReportTextPeersRequest
-	(*ReportTextPeersResponse)(nil),    // 58: reparto.v1.ReportTextPeersResponse
-	(*GetServerInfoRequest)(nil),       // 59: reparto.v1.GetServerInfoRequest
-	(*GetServerInfoResponse)(nil),      // 60: reparto.v1.GetServerInfoResponse
-	(*Stall)(nil),                      // 61: reparto.v1.Stall
-	(*ServerLimits)(nil),               // 62: reparto.v1.ServerLimits
-	(*GetSettingsRequest)(nil),         // 63: reparto.v1.GetSettingsRequest
-	(*GetSettingsResponse)(nil),        // 64: reparto.v1.GetSettingsResponse
-	(*Setting)(nil),                    // 65: reparto.v1.Setting
-	(*Principal)(nil),                  // 66: reparto.v1.Principal
-	(*ListNodesRequest)(nil),           // 67: reparto.v1.ListNodesRequest
-	(*ListNodesResponse)(nil),          // 68: reparto.v1.ListNodesResponse
-	(*Node)(nil),                       // 69: reparto.v1.Node
-	(*NodeLink)(nil),                   // 70: reparto.v1.NodeLink
-	(*Journal)(nil),                    // 71: reparto.v1.Journal
-	nil,                                // 72: reparto.v1.Worker.LabelsEntry
-	nil,                                // 73: reparto.v1.GetServerInfoResponse.MissingForAdoptionEntry
-	nil,                                // 74: reparto.v1.NodeLink.FreeSlotsEntry
-	(*durationpb.Duration)(nil),        // 75: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil),      // 76: google.protobuf.Timestamp
-	(*descriptorpb.MethodOptions)(nil), // 77: google.protobuf.MethodOptions
+	(Concern)(0),                         // 0: reparto.v1.Concern
+	(CallOutcome)(0),                     // 1: reparto.v1.CallOutcome
+	(Balance)(0),                         // 2: reparto.v1.Balance
+	(Scope)(0),                           // 3: reparto.v1.Scope
+	(KeyOrder)(0),                        // 4: reparto.v1.KeyOrder
+	(OnLimit)(0),                         // 5: reparto.v1.OnLimit
+	(Admit)(0),                           // 6: reparto.v1.Admit
+	(TextPeerKind)(0),                    // 7: reparto.v1.TextPeerKind
+	(*Coverage)(nil),                     // 8: reparto.v1.Coverage
+	(*ListWorkersRequest)(nil),           // 9: reparto.v1.ListWorkersRequest
+	(*ListWorkersResponse)(nil),          // 10: reparto.v1.ListWorkersResponse
+	(*CrashLoop)(nil),                    // 11: reparto.v1.CrashLoop
+	(*Worker)(nil),                       // 12: reparto.v1.Worker
+	(*WorkerFigures)(nil),                // 13: reparto.v1.WorkerFigures
+	(*RecentError)(nil),                  // 14: reparto.v1.RecentError
+	(*GetPoolRequest)(nil),               // 15: reparto.v1.GetPoolRequest
+	(*GetPoolResponse)(nil),              // 16: reparto.v1.GetPoolResponse
+	(*CallErrors)(nil),                   // 17: reparto.v1.CallErrors
+	(*CallRates)(nil),                    // 18: reparto.v1.CallRates
+	(*ListProblemsRequest)(nil),          // 19: reparto.v1.ListProblemsRequest
+	(*ListProblemsResponse)(nil),         // 20: reparto.v1.ListProblemsResponse
+	(*UncheckedArea)(nil),                // 21: reparto.v1.UncheckedArea
+	(*Problem)(nil),                      // 22: reparto.v1.Problem
+	(*ProblemDetail)(nil),                // 23: reparto.v1.ProblemDetail
+	(*ProblemError)(nil),                 // 24: reparto.v1.ProblemError
+	(*ListPoolProblemsRequest)(nil),      // 25: reparto.v1.ListPoolProblemsRequest
+	(*ListPoolProblemsResponse)(nil),     // 26: reparto.v1.ListPoolProblemsResponse
+	(*PoolProblem)(nil),                  // 27: reparto.v1.PoolProblem
+	(*Running)(nil),                      // 28: reparto.v1.Running
+	(*ListFunctionsRequest)(nil),         // 29: reparto.v1.ListFunctionsRequest
+	(*ListFunctionsResponse)(nil),        // 30: reparto.v1.ListFunctionsResponse
+	(*Function)(nil),                     // 31: reparto.v1.Function
+	(*HttpStatusCount)(nil),              // 32: reparto.v1.HttpStatusCount
+	(*Latency)(nil),                      // 33: reparto.v1.Latency
+	(*PauseFunctionRequest)(nil),         // 34: reparto.v1.PauseFunctionRequest
+	(*PauseFunctionResponse)(nil),        // 35: reparto.v1.PauseFunctionResponse
+	(*ResumeFunctionRequest)(nil),        // 36: reparto.v1.ResumeFunctionRequest
+	(*ResumeFunctionResponse)(nil),       // 37: reparto.v1.ResumeFunctionResponse
+	(*FunctionLimits)(nil),               // 38: reparto.v1.FunctionLimits
+	(*KeyMaxRunning)(nil),                // 39: reparto.v1.KeyMaxRunning
+	(*KeyRate)(nil),                      // 40: reparto.v1.KeyRate
+	(*Rate)(nil),                         // 41: reparto.v1.Rate
+	(*KeyWeight)(nil),                    // 42: reparto.v1.KeyWeight
+	(*SetFunctionLimitsRequest)(nil),     // 43: reparto.v1.SetFunctionLimitsRequest
+	(*SetFunctionLimitsResponse)(nil),    // 44: reparto.v1.SetFunctionLimitsResponse
+	(*UpdateFunctionLimitsRequest)(nil),  // 45: reparto.v1.UpdateFunctionLimitsRequest
+	(*UpdateFunctionLimitsResponse)(nil), // 46: reparto.v1.UpdateFunctionLimitsResponse
+	(*GetFunctionLimitsRequest)(nil),     // 47: reparto.v1.GetFunctionLimitsRequest
+	(*GetFunctionLimitsResponse)(nil),    // 48: reparto.v1.GetFunctionLimitsResponse
+	(*ListKeysRequest)(nil),              // 49: reparto.v1.ListKeysRequest
+	(*ListKeysResponse)(nil),             // 50: reparto.v1.ListKeysResponse
+	(*Key)(nil),                          // 51: reparto.v1.Key
+	(*DrainWorkerRequest)(nil),           // 52: reparto.v1.DrainWorkerRequest
+	(*DrainWorkerResponse)(nil),          // 53: reparto.v1.DrainWorkerResponse
+	(*CreateCheckpointRequest)(nil),      // 54: reparto.v1.CreateCheckpointRequest
+	(*CreateCheckpointResponse)(nil),     // 55: reparto.v1.CreateCheckpointResponse
+	(*ListTextPeersRequest)(nil),         // 56: reparto.v1.ListTextPeersRequest
+	(*ListTextPeersResponse)(nil),        // 57: reparto.v1.ListTextPeersResponse
+	(*TextPeer)(nil),                     // 58: reparto.v1.TextPeer
+	(*ReportTextPeersRequest)(nil),       // 59: reparto.v1.ReportTextPeersRequest
+	(*ReportTextPeersResponse)(nil),      // 60: reparto.v1.ReportTextPeersResponse
+	(*GetServerInfoRequest)(nil),         // 61: reparto.v1.GetServerInfoRequest
+	(*GetServerInfoResponse)(nil),        // 62: reparto.v1.GetServerInfoResponse
+	(*Stall)(nil),                        // 63: reparto.v1.Stall
+	(*ServerLimits)(nil),                 // 64: reparto.v1.ServerLimits
+	(*GetSettingsRequest)(nil),           // 65: reparto.v1.GetSettingsRequest
+	(*GetSettingsResponse)(nil),          // 66: reparto.v1.GetSettingsResponse
+	(*Setting)(nil),                      // 67: reparto.v1.Setting
+	(*Principal)(nil),                    // 68: reparto.v1.Principal
+	(*ListNodesRequest)(nil),             // 69: reparto.v1.ListNodesRequest
+	(*ListNodesResponse)(nil),            // 70: reparto.v1.ListNodesResponse
+	(*Node)(nil),                         // 71: reparto.v1.Node
+	(*NodeLink)(nil),                     // 72: reparto.v1.NodeLink
+	(*Journal)(nil),                      // 73: reparto.v1.Journal
+	nil,                                  // 74: reparto.v1.Worker.LabelsEntry
+	nil,                                  // 75: reparto.v1.GetServerInfoResponse.MissingForAdoptionEntry
+	nil,                                  // 76: reparto.v1.NodeLink.FreeSlotsEntry
+	(*durationpb.Duration)(nil),          // 77: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil),        // 78: google.protobuf.Timestamp
+	(*descriptorpb.MethodOptions)(nil),   // 79: google.protobuf.MethodOptions
 }
 var file_reparto_v1_admin_proto_depIdxs = []int32{
 	12,  // 0: reparto.v1.ListWorkersResponse.workers:type_name -> reparto.v1.Worker
 	11,  // 1: reparto.v1.ListWorkersResponse.crash_loops:type_name -> reparto.v1.CrashLoop
 	8,   // 2: reparto.v1.ListWorkersResponse.coverage:type_name -> reparto.v1.Coverage
-	75,  // 3: reparto.v1.CrashLoop.last_lost_ago:type_name -> google.protobuf.Duration
-	72,  // 4: reparto.v1.Worker.labels:type_name -> reparto.v1.Worker.LabelsEntry
-	75,  // 5: reparto.v1.Worker.connected_for:type_name -> google.protobuf.Duration
-	75,  // 6: reparto.v1.Worker.last_heard_ago:type_name -> google.protobuf.Duration
+	77,  // 3: reparto.v1.CrashLoop.last_lost_ago:type_name -> google.protobuf.Duration
+	74,  // 4: reparto.v1.Worker.labels:type_name -> reparto.v1.Worker.LabelsEntry
+	77,  // 5: reparto.v1.Worker.connected_for:type_name -> google.protobuf.Duration
+	77,  // 6: reparto.v1.Worker.last_heard_ago:type_name -> google.protobuf.Duration
 	28,  // 7: reparto.v1.Worker.running:type_name -> reparto.v1.Running
-	75,  // 8: reparto.v1.Worker.idle_for_store:type_name -> google.protobuf.Duration
+	77,  // 8: reparto.v1.Worker.idle_for_store:type_name -> google.protobuf.Duration
 	13,  // 9: reparto.v1.Worker.recent:type_name -> reparto.v1.WorkerFigures
-	75,  // 10: reparto.v1.WorkerFigures.run_time:type_name -> google.protobuf.Duration
+	77,  // 10: reparto.v1.WorkerFigures.run_time:type_name -> google.protobuf.Duration
 	0,   // 11: reparto.v1.WorkerFigures.concern:type_name -> reparto.v1.Concern
 	14,  // 12: reparto.v1.WorkerFigures.last_error:type_name -> reparto.v1.RecentError
-	75,  // 13: reparto.v1.RecentError.ago:type_name -> google.protobuf.Duration
+	77,  // 13: reparto.v1.RecentError.ago:type_name -> google.protobuf.Duration
 	12,  // 14: reparto.v1.GetPoolResponse.workers:type_name -> reparto.v1.Worker
 	17,  // 15: reparto.v1.GetPoolResponse.errors:type_name -> reparto.v1.CallErrors
 	8,   // 16: reparto.v1.GetPoolResponse.coverage:type_name -> reparto.v1.Coverage
 	1,   // 17: reparto.v1.CallErrors.outcome:type_name -> reparto.v1.CallOutcome
-	75,  // 18: reparto.v1.CallErrors.first_ago:type_name -> google.protobuf.Duration
+	77,  // 18: reparto.v1.CallErrors.first_ago:type_name -> google.protobuf.Duration
 	14,  // 19: reparto.v1.CallErrors.last:type_name -> reparto.v1.RecentError
 	22,  // 20: reparto.v1.ListProblemsResponse.problems:type_name -> reparto.v1.Problem
 	21,  // 21: reparto.v1.ListProblemsResponse.unchecked:type_name -> reparto.v1.UncheckedArea
 	8,   // 22: reparto.v1.ListProblemsResponse.coverage:type_name -> reparto.v1.Coverage
-	75,  // 23: reparto.v1.Problem.age:type_name -> google.protobuf.Duration
+	77,  // 23: reparto.v1.Problem.age:type_name -> google.protobuf.Duration
 	23,  // 24: reparto.v1.Problem.details:type_name -> reparto.v1.ProblemDetail
 	24,  // 25: reparto.v1.Problem.errors:type_name -> reparto.v1.ProblemError
-	75,  // 26: reparto.v1.ProblemDetail.duration:type_name -> google.protobuf.Duration
+	77,  // 26: reparto.v1.ProblemDetail.duration:type_name -> google.protobuf.Duration
 	14,  // 27: reparto.v1.ProblemError.last:type_name -> reparto.v1.RecentError
-	76,  // 28: reparto.v1.ProblemError.time:type_name -> google.protobuf.Timestamp
+	78,  // 28: reparto.v1.ProblemError.time:type_name -> google.protobuf.Timestamp
 	27,  // 29: reparto.v1.ListPoolProblemsResponse.problems:type_name -> reparto.v1.PoolProblem
 	8,   // 30: reparto.v1.ListPoolProblemsResponse.coverage:type_name -> reparto.v1.Coverage
-	75,  // 31: reparto.v1.PoolProblem.waited:type_name -> google.protobuf.Duration
-	75,  // 32: reparto.v1.PoolProblem.took_alone:type_name -> google.protobuf.Duration
-	75,  // 33: reparto.v1.PoolProblem.took_lately:type_name -> google.protobuf.Duration
-	75,  // 34: reparto.v1.PoolProblem.max_wait:type_name -> google.protobuf.Duration
+	77,  // 31: reparto.v1.PoolProblem.waited:type_name -> google.protobuf.Duration
+	77,  // 32: reparto.v1.PoolProblem.took_alone:type_name -> google.protobuf.Duration
+	77,  // 33: reparto.v1.PoolProblem.took_lately:type_name -> google.protobuf.Duration
+	77,  // 34: reparto.v1.PoolProblem.max_wait:type_name -> google.protobuf.Duration
 	14,  // 35: reparto.v1.PoolProblem.last_error:type_name -> reparto.v1.RecentError
-	75,  // 36: reparto.v1.Running.running_for:type_name -> google.protobuf.Duration
+	77,  // 36: reparto.v1.Running.running_for:type_name -> google.protobuf.Duration
 	31,  // 37: reparto.v1.ListFunctionsResponse.functions:type_name -> reparto.v1.Function
 	8,   // 38: reparto.v1.ListFunctionsResponse.coverage:type_name -> reparto.v1.Coverage
-	75,  // 39: reparto.v1.Function.oldest_age:type_name -> google.protobuf.Duration
+	77,  // 39: reparto.v1.Function.oldest_age:type_name -> google.protobuf.Duration
 	33,  // 40: reparto.v1.Function.dispatch_latency:type_name -> reparto.v1.Latency
 	33,  // 41: reparto.v1.Function.run_time:type_name -> reparto.v1.Latency
 	38,  // 42: reparto.v1.Function.limits:type_name -> reparto.v1.FunctionLimits
 	18,  // 43: reparto.v1.Function.calls:type_name -> reparto.v1.CallRates
 	32,  // 44: reparto.v1.Function.http_statuses:type_name -> reparto.v1.HttpStatusCount
-	75,  // 45: reparto.v1.Latency.p50:type_name -> google.protobuf.Duration
-	75,  // 46: reparto.v1.Latency.p99:type_name -> google.protobuf.Duration
+	77,  // 45: reparto.v1.Latency.p50:type_name -> google.protobuf.Duration
+	77,  // 46: reparto.v1.Latency.p99:type_name -> google.protobuf.Duration
 	41,  // 47: reparto.v1.FunctionLimits.rate:type_name -> reparto.v1.Rate
 	41,  // 48: reparto.v1.FunctionLimits.key_rate:type_name -> reparto.v1.Rate
 	42,  // 49: reparto.v1.FunctionLimits.key_weights:type_name -> reparto.v1.KeyWeight
@@ -6450,90 +6583,94 @@ var file_reparto_v1_admin_proto_depIdxs = []int32{
 	6,   // 51: reparto.v1.FunctionLimits.admit:type_name -> reparto.v1.Admit
 	3,   // 52: reparto.v1.FunctionLimits.scope:type_name -> reparto.v1.Scope
 	4,   // 53: reparto.v1.FunctionLimits.key_order:type_name -> reparto.v1.KeyOrder
-	75,  // 54: reparto.v1.FunctionLimits.key_debounce:type_name -> google.protobuf.Duration
+	77,  // 54: reparto.v1.FunctionLimits.key_debounce:type_name -> google.protobuf.Duration
 	39,  // 55: reparto.v1.FunctionLimits.key_max_running_for:type_name -> reparto.v1.KeyMaxRunning
 	40,  // 56: reparto.v1.FunctionLimits.key_rate_for:type_name -> reparto.v1.KeyRate
-	75,  // 57: reparto.v1.FunctionLimits.default_attempt_timeout:type_name -> google.protobuf.Duration
-	75,  // 58: reparto.v1.FunctionLimits.default_retention:type_name -> google.protobuf.Duration
-	75,  // 59: reparto.v1.FunctionLimits.key_debounce_max:type_name -> google.protobuf.Duration
+	77,  // 57: reparto.v1.FunctionLimits.default_attempt_timeout:type_name -> google.protobuf.Duration
+	77,  // 58: reparto.v1.FunctionLimits.default_retention:type_name -> google.protobuf.Duration
+	77,  // 59: reparto.v1.FunctionLimits.key_debounce_max:type_name -> google.protobuf.Duration
 	2,   // 60: reparto.v1.FunctionLimits.balance:type_name -> reparto.v1.Balance
-	75,  // 61: reparto.v1.FunctionLimits.max_wait:type_name -> google.protobuf.Duration
+	77,  // 61: reparto.v1.FunctionLimits.max_wait:type_name -> google.protobuf.Duration
 	41,  // 62: reparto.v1.KeyRate.rate:type_name -> reparto.v1.Rate
-	75,  // 63: reparto.v1.Rate.per:type_name -> google.protobuf.Duration
+	77,  // 63: reparto.v1.Rate.per:type_name -> google.protobuf.Duration
 	38,  // 64: reparto.v1.SetFunctionLimitsRequest.limits:type_name -> reparto.v1.FunctionLimits
-	38,  // 65: reparto.v1.GetFunctionLimitsResponse.limits:type_name -> reparto.v1.FunctionLimits
-	49,  // 66: reparto.v1.ListKeysResponse.keys:type_name -> reparto.v1.Key
-	8,   // 67: reparto.v1.ListKeysResponse.coverage:type_name -> reparto.v1.Coverage
-	75,  // 68: reparto.v1.Key.next_token_in:type_name -> google.protobuf.Duration
-	75,  // 69: reparto.v1.Key.oldest_age:type_name -> google.protobuf.Duration
-	8,   // 70: reparto.v1.DrainWorkerResponse.coverage:type_name -> reparto.v1.Coverage
-	56,  // 71: reparto.v1.ListTextPeersResponse.text_peers:type_name -> reparto.v1.TextPeer
-	8,   // 72: reparto.v1.ListTextPeersResponse.coverage:type_name -> reparto.v1.Coverage
-	7,   // 73: reparto.v1.TextPeer.kind:type_name -> reparto.v1.TextPeerKind
-	75,  // 74: reparto.v1.TextPeer.first_seen_ago:type_name -> google.protobuf.Duration
-	75,  // 75: reparto.v1.TextPeer.last_seen_ago:type_name -> google.protobuf.Duration
-	56,  // 76: reparto.v1.ReportTextPeersRequest.text_peers:type_name -> reparto.v1.TextPeer
-	75,  // 77: reparto.v1.GetServerInfoResponse.uptime:type_name -> google.protobuf.Duration
-	62,  // 78: reparto.v1.GetServerInfoResponse.limits:type_name -> reparto.v1.ServerLimits
-	76,  // 79: reparto.v1.GetServerInfoResponse.time:type_name -> google.protobuf.Timestamp
-	66,  // 80: reparto.v1.GetServerInfoResponse.caller:type_name -> reparto.v1.Principal
-	8,   // 81: reparto.v1.GetServerInfoResponse.coverage:type_name -> reparto.v1.Coverage
-	61,  // 82: reparto.v1.GetServerInfoResponse.stalls:type_name -> reparto.v1.Stall
-	73,  // 83: reparto.v1.GetServerInfoResponse.missing_for_adoption:type_name -> reparto.v1.GetServerInfoResponse.MissingForAdoptionEntry
-	75,  // 84: reparto.v1.Stall.stalled_for:type_name -> google.protobuf.Duration
-	75,  // 85: reparto.v1.ServerLimits.default_timeout:type_name -> google.protobuf.Duration
-	75,  // 86: reparto.v1.ServerLimits.max_timeout:type_name -> google.protobuf.Duration
-	75,  // 87: reparto.v1.ServerLimits.heartbeat_interval:type_name -> google.protobuf.Duration
-	75,  // 88: reparto.v1.ServerLimits.reconnect_window:type_name -> google.protobuf.Duration
-	65,  // 89: reparto.v1.GetSettingsResponse.settings:type_name -> reparto.v1.Setting
-	66,  // 90: reparto.v1.GetSettingsResponse.principals:type_name -> reparto.v1.Principal
-	69,  // 91: reparto.v1.ListNodesResponse.nodes:type_name -> reparto.v1.Node
-	75,  // 92: reparto.v1.Node.last_beat_ago:type_name -> google.protobuf.Duration
-	71,  // 93: reparto.v1.Node.journals:type_name -> reparto.v1.Journal
-	70,  // 94: reparto.v1.Node.link:type_name -> reparto.v1.NodeLink
-	74,  // 95: reparto.v1.NodeLink.free_slots:type_name -> reparto.v1.NodeLink.FreeSlotsEntry
-	75,  // 96: reparto.v1.NodeLink.round_trip:type_name -> google.protobuf.Duration
-	75,  // 97: reparto.v1.NodeLink.last_heard_ago:type_name -> google.protobuf.Duration
-	77,  // 98: reparto.v1.admin_right:extendee -> google.protobuf.MethodOptions
-	9,   // 99: reparto.v1.AdminService.ListWorkers:input_type -> reparto.v1.ListWorkersRequest
-	29,  // 100: reparto.v1.AdminService.ListFunctions:input_type -> reparto.v1.ListFunctionsRequest
-	15,  // 101: reparto.v1.AdminService.GetPool:input_type -> reparto.v1.GetPoolRequest
-	19,  // 102: reparto.v1.AdminService.ListProblems:input_type -> reparto.v1.ListProblemsRequest
-	25,  // 103: reparto.v1.AdminService.ListPoolProblems:input_type -> reparto.v1.ListPoolProblemsRequest
-	59,  // 104: reparto.v1.AdminService.GetServerInfo:input_type -> reparto.v1.GetServerInfoRequest
-	34,  // 105: reparto.v1.AdminService.PauseFunction:input_type -> reparto.v1.PauseFunctionRequest
-	36,  // 106: reparto.v1.AdminService.ResumeFunction:input_type -> reparto.v1.ResumeFunctionRequest
-	43,  // 107: reparto.v1.AdminService.SetFunctionLimits:input_type -> reparto.v1.SetFunctionLimitsRequest
-	45,  // 108: reparto.v1.AdminService.GetFunctionLimits:input_type -> reparto.v1.GetFunctionLimitsRequest
-	47,  // 109: reparto.v1.AdminService.ListKeys:input_type -> reparto.v1.ListKeysRequest
-	50,  // 110: reparto.v1.AdminService.DrainWorker:input_type -> reparto.v1.DrainWorkerRequest
-	52,  // 111: reparto.v1.AdminService.CreateCheckpoint:input_type -> reparto.v1.CreateCheckpointRequest
-	67,  // 112: reparto.v1.AdminService.ListNodes:input_type -> reparto.v1.ListNodesRequest
-	63,  // 113: reparto.v1.AdminService.GetSettings:input_type -> reparto.v1.GetSettingsRequest
-	54,  // 114: reparto.v1.AdminService.ListTextPeers:input_type -> reparto.v1.ListTextPeersRequest
-	57,  // 115: reparto.v1.AdminService.ReportTextPeers:input_type -> reparto.v1.ReportTextPeersRequest
-	10,  // 116: reparto.v1.AdminService.ListWorkers:output_type -> reparto.v1.ListWorkersResponse
-	30,  // 117: reparto.v1.AdminService.ListFunctions:output_type -> reparto.v1.ListFunctionsResponse
-	16,  // 118: reparto.v1.AdminService.GetPool:output_type -> reparto.v1.GetPoolResponse
-	20,  // 119: reparto.v1.AdminService.ListProblems:output_type -> reparto.v1.ListProblemsResponse
-	26,  // 120: reparto.v1.AdminService.ListPoolProblems:output_type -> reparto.v1.ListPoolProblemsResponse
-	60,  // 121: reparto.v1.AdminService.GetServerInfo:output_type -> reparto.v1.GetServerInfoResponse
-	35,  // 122: reparto.v1.AdminService.PauseFunction:output_type -> reparto.v1.PauseFunctionResponse
-	37,  // 123: reparto.v1.AdminService.ResumeFunction:output_type -> reparto.v1.ResumeFunctionResponse
-	44,  // 124: reparto.v1.AdminService.SetFunctionLimits:output_type -> reparto.v1.SetFunctionLimitsResponse
-	46,  // 125: reparto.v1.AdminService.GetFunctionLimits:output_type -> reparto.v1.GetFunctionLimitsResponse
-	48,  // 126: reparto.v1.AdminService.ListKeys:output_type -> reparto.v1.ListKeysResponse
-	51,  // 127: reparto.v1.AdminService.DrainWorker:output_type -> reparto.v1.DrainWorkerResponse
-	53,  // 128: reparto.v1.AdminService.CreateCheckpoint:output_type -> reparto.v1.CreateCheckpointResponse
-	68,  // 129: reparto.v1.AdminService.ListNodes:output_type -> reparto.v1.ListNodesResponse
-	64,  // 130: reparto.v1.AdminService.GetSettings:output_type -> reparto.v1.GetSettingsResponse
-	55,  // 131: reparto.v1.AdminService.ListTextPeers:output_type -> reparto.v1.ListTextPeersResponse
-	58,  // 132: reparto.v1.AdminService.ReportTextPeers:output_type -> reparto.v1.ReportTextPeersResponse
-	116, // [116:133] is the sub-list for method output_type
-	99,  // [99:116] is the sub-list for method input_type
-	99,  // [99:99] is the sub-list for extension type_name
-	98,  // [98:99] is the sub-list for extension extendee
-	0,   // [0:98] is the sub-list for field type_name
+	38,  // 65: reparto.v1.UpdateFunctionLimitsRequest.limits:type_name -> reparto.v1.FunctionLimits
+	38,  // 66: reparto.v1.UpdateFunctionLimitsResponse.limits:type_name -> reparto.v1.FunctionLimits
+	38,  // 67: reparto.v1.GetFunctionLimitsResponse.limits:type_name -> reparto.v1.FunctionLimits
+	51,  // 68: reparto.v1.ListKeysResponse.keys:type_name -> reparto.v1.Key
+	8,   // 69: reparto.v1.ListKeysResponse.coverage:type_name -> reparto.v1.Coverage
+	77,  // 70: reparto.v1.Key.next_token_in:type_name -> google.protobuf.Duration
+	77,  // 71: reparto.v1.Key.oldest_age:type_name -> google.protobuf.Duration
+	8,   // 72: reparto.v1.DrainWorkerResponse.coverage:type_name -> reparto.v1.Coverage
+	58,  // 73: reparto.v1.ListTextPeersResponse.text_peers:type_name -> reparto.v1.TextPeer
+	8,   // 74: reparto.v1.ListTextPeersResponse.coverage:type_name -> reparto.v1.Coverage
+	7,   // 75: reparto.v1.TextPeer.kind:type_name -> reparto.v1.TextPeerKind
+	77,  // 76: reparto.v1.TextPeer.first_seen_ago:type_name -> google.protobuf.Duration
+	77,  // 77: reparto.v1.TextPeer.last_seen_ago:type_name -> google.protobuf.Duration
+	58,  // 78: reparto.v1.ReportTextPeersRequest.text_peers:type_name -> reparto.v1.TextPeer
+	77,  // 79: reparto.v1.GetServerInfoResponse.uptime:type_name -> google.protobuf.Duration
+	64,  // 80: reparto.v1.GetServerInfoResponse.limits:type_name -> reparto.v1.ServerLimits
+	78,  // 81: reparto.v1.GetServerInfoResponse.time:type_name -> google.protobuf.Timestamp
+	68,  // 82: reparto.v1.GetServerInfoResponse.caller:type_name -> reparto.v1.Principal
+	8,   // 83: reparto.v1.GetServerInfoResponse.coverage:type_name -> reparto.v1.Coverage
+	63,  // 84: reparto.v1.GetServerInfoResponse.stalls:type_name -> reparto.v1.Stall
+	75,  // 85: reparto.v1.GetServerInfoResponse.missing_for_adoption:type_name -> reparto.v1.GetServerInfoResponse.MissingForAdoptionEntry
+	77,  // 86: reparto.v1.Stall.stalled_for:type_name -> google.protobuf.Duration
+	77,  // 87: reparto.v1.ServerLimits.default_timeout:type_name -> google.protobuf.Duration
+	77,  // 88: reparto.v1.ServerLimits.max_timeout:type_name -> google.protobuf.Duration
+	77,  // 89: reparto.v1.ServerLimits.heartbeat_interval:type_name -> google.protobuf.Duration
+	77,  // 90: reparto.v1.ServerLimits.reconnect_window:type_name -> google.protobuf.Duration
+	67,  // 91: reparto.v1.GetSettingsResponse.settings:type_name -> reparto.v1.Setting
+	68,  // 92: reparto.v1.GetSettingsResponse.principals:type_name -> reparto.v1.Principal
+	71,  // 93: reparto.v1.ListNodesResponse.nodes:type_name -> reparto.v1.Node
+	77,  // 94: reparto.v1.Node.last_beat_ago:type_name -> google.protobuf.Duration
+	73,  // 95: reparto.v1.Node.journals:type_name -> reparto.v1.Journal
+	72,  // 96: reparto.v1.Node.link:type_name -> reparto.v1.NodeLink
+	76,  // 97: reparto.v1.NodeLink.free_slots:type_name -> reparto.v1.NodeLink.FreeSlotsEntry
+	77,  // 98: reparto.v1.NodeLink.round_trip:type_name -> google.protobuf.Duration
+	77,  // 99: reparto.v1.NodeLink.last_heard_ago:type_name -> google.protobuf.Duration
+	79,  // 100: reparto.v1.admin_right:extendee -> google.protobuf.MethodOptions
+	9,   // 101: reparto.v1.AdminService.ListWorkers:input_type -> reparto.v1.ListWorkersRequest
+	29,  // 102: reparto.v1.AdminService.ListFunctions:input_type -> reparto.v1.ListFunctionsRequest
+	15,  // 103: reparto.v1.AdminService.GetPool:input_type -> reparto.v1.GetPoolRequest
+	19,  // 104: reparto.v1.AdminService.ListProblems:input_type -> reparto.v1.ListProblemsRequest
+	25,  // 105: reparto.v1.AdminService.ListPoolProblems:input_type -> reparto.v1.ListPoolProblemsRequest
+	61,  // 106: reparto.v1.AdminService.GetServerInfo:input_type -> reparto.v1.GetServerInfoRequest
+	34,  // 107: reparto.v1.AdminService.PauseFunction:input_type -> reparto.v1.PauseFunctionRequest
+	36,  // 108: reparto.v1.AdminService.ResumeFunction:input_type -> reparto.v1.ResumeFunctionRequest
+	43,  // 109: reparto.v1.AdminService.SetFunctionLimits:input_type -> reparto.v1.SetFunctionLimitsRequest
+	45,  // 110: reparto.v1.AdminService.UpdateFunctionLimits:input_type -> reparto.v1.UpdateFunctionLimitsRequest
+	47,  // 111: reparto.v1.AdminService.GetFunctionLimits:input_type -> reparto.v1.GetFunctionLimitsRequest
+	49,  // 112: reparto.v1.AdminService.ListKeys:input_type -> reparto.v1.ListKeysRequest
+	52,  // 113: reparto.v1.AdminService.DrainWorker:input_type -> reparto.v1.DrainWorkerRequest
+	54,  // 114: reparto.v1.AdminService.CreateCheckpoint:input_type -> reparto.v1.CreateCheckpointRequest
+	69,  // 115: reparto.v1.AdminService.ListNodes:input_type -> reparto.v1.ListNodesRequest
+	65,  // 116: reparto.v1.AdminService.GetSettings:input_type -> reparto.v1.GetSettingsRequest
+	56,  // 117: reparto.v1.AdminService.ListTextPeers:input_type -> reparto.v1.ListTextPeersRequest
+	59,  // 118: reparto.v1.AdminService.ReportTextPeers:input_type -> reparto.v1.ReportTextPeersRequest
+	10,  // 119: reparto.v1.AdminService.ListWorkers:output_type -> reparto.v1.ListWorkersResponse
+	30,  // 120: reparto.v1.AdminService.ListFunctions:output_type -> reparto.v1.ListFunctionsResponse
+	16,  // 121: reparto.v1.AdminService.GetPool:output_type -> reparto.v1.GetPoolResponse
+	20,  // 122: reparto.v1.AdminService.ListProblems:output_type -> reparto.v1.ListProblemsResponse
+	26,  // 123: reparto.v1.AdminService.ListPoolProblems:output_type -> reparto.v1.ListPoolProblemsResponse
+	62,  // 124: reparto.v1.AdminService.GetServerInfo:output_type -> reparto.v1.GetServerInfoResponse
+	35,  // 125: reparto.v1.AdminService.PauseFunction:output_type -> reparto.v1.PauseFunctionResponse
+	37,  // 126: reparto.v1.AdminService.ResumeFunction:output_type -> reparto.v1.ResumeFunctionResponse
+	44,  // 127: reparto.v1.AdminService.SetFunctionLimits:output_type -> reparto.v1.SetFunctionLimitsResponse
+	46,  // 128: reparto.v1.AdminService.UpdateFunctionLimits:output_type -> reparto.v1.UpdateFunctionLimitsResponse
+	48,  // 129: reparto.v1.AdminService.GetFunctionLimits:output_type -> reparto.v1.GetFunctionLimitsResponse
+	50,  // 130: reparto.v1.AdminService.ListKeys:output_type -> reparto.v1.ListKeysResponse
+	53,  // 131: reparto.v1.AdminService.DrainWorker:output_type -> reparto.v1.DrainWorkerResponse
+	55,  // 132: reparto.v1.AdminService.CreateCheckpoint:output_type -> reparto.v1.CreateCheckpointResponse
+	70,  // 133: reparto.v1.AdminService.ListNodes:output_type -> reparto.v1.ListNodesResponse
+	66,  // 134: reparto.v1.AdminService.GetSettings:output_type -> reparto.v1.GetSettingsResponse
+	57,  // 135: reparto.v1.AdminService.ListTextPeers:output_type -> reparto.v1.ListTextPeersResponse
+	60,  // 136: reparto.v1.AdminService.ReportTextPeers:output_type -> reparto.v1.ReportTextPeersResponse
+	119, // [119:137] is the sub-list for method output_type
+	101, // [101:119] is the sub-list for method input_type
+	101, // [101:101] is the sub-list for extension type_name
+	100, // [100:101] is the sub-list for extension extendee
+	0,   // [0:100] is the sub-list for field type_name
 }
 
 func init() { file_reparto_v1_admin_proto_init() }
@@ -6553,7 +6690,7 @@ func file_reparto_v1_admin_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_reparto_v1_admin_proto_rawDesc), len(file_reparto_v1_admin_proto_rawDesc)),
 			NumEnums:      8,
-			NumMessages:   67,
+			NumMessages:   69,
 			NumExtensions: 1,
 			NumServices:   1,
 		},

@@ -19,23 +19,24 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	AdminService_ListWorkers_FullMethodName       = "/reparto.v1.AdminService/ListWorkers"
-	AdminService_ListFunctions_FullMethodName     = "/reparto.v1.AdminService/ListFunctions"
-	AdminService_GetPool_FullMethodName           = "/reparto.v1.AdminService/GetPool"
-	AdminService_ListProblems_FullMethodName      = "/reparto.v1.AdminService/ListProblems"
-	AdminService_ListPoolProblems_FullMethodName  = "/reparto.v1.AdminService/ListPoolProblems"
-	AdminService_GetServerInfo_FullMethodName     = "/reparto.v1.AdminService/GetServerInfo"
-	AdminService_PauseFunction_FullMethodName     = "/reparto.v1.AdminService/PauseFunction"
-	AdminService_ResumeFunction_FullMethodName    = "/reparto.v1.AdminService/ResumeFunction"
-	AdminService_SetFunctionLimits_FullMethodName = "/reparto.v1.AdminService/SetFunctionLimits"
-	AdminService_GetFunctionLimits_FullMethodName = "/reparto.v1.AdminService/GetFunctionLimits"
-	AdminService_ListKeys_FullMethodName          = "/reparto.v1.AdminService/ListKeys"
-	AdminService_DrainWorker_FullMethodName       = "/reparto.v1.AdminService/DrainWorker"
-	AdminService_CreateCheckpoint_FullMethodName  = "/reparto.v1.AdminService/CreateCheckpoint"
-	AdminService_ListNodes_FullMethodName         = "/reparto.v1.AdminService/ListNodes"
-	AdminService_GetSettings_FullMethodName       = "/reparto.v1.AdminService/GetSettings"
-	AdminService_ListTextPeers_FullMethodName     = "/reparto.v1.AdminService/ListTextPeers"
-	AdminService_ReportTextPeers_FullMethodName   = "/reparto.v1.AdminService/ReportTextPeers"
+	AdminService_ListWorkers_FullMethodName          = "/reparto.v1.AdminService/ListWorkers"
+	AdminService_ListFunctions_FullMethodName        = "/reparto.v1.AdminService/ListFunctions"
+	AdminService_GetPool_FullMethodName              = "/reparto.v1.AdminService/GetPool"
+	AdminService_ListProblems_FullMethodName         = "/reparto.v1.AdminService/ListProblems"
+	AdminService_ListPoolProblems_FullMethodName     = "/reparto.v1.AdminService/ListPoolProblems"
+	AdminService_GetServerInfo_FullMethodName        = "/reparto.v1.AdminService/GetServerInfo"
+	AdminService_PauseFunction_FullMethodName        = "/reparto.v1.AdminService/PauseFunction"
+	AdminService_ResumeFunction_FullMethodName       = "/reparto.v1.AdminService/ResumeFunction"
+	AdminService_SetFunctionLimits_FullMethodName    = "/reparto.v1.AdminService/SetFunctionLimits"
+	AdminService_UpdateFunctionLimits_FullMethodName = "/reparto.v1.AdminService/UpdateFunctionLimits"
+	AdminService_GetFunctionLimits_FullMethodName    = "/reparto.v1.AdminService/GetFunctionLimits"
+	AdminService_ListKeys_FullMethodName             = "/reparto.v1.AdminService/ListKeys"
+	AdminService_DrainWorker_FullMethodName          = "/reparto.v1.AdminService/DrainWorker"
+	AdminService_CreateCheckpoint_FullMethodName     = "/reparto.v1.AdminService/CreateCheckpoint"
+	AdminService_ListNodes_FullMethodName            = "/reparto.v1.AdminService/ListNodes"
+	AdminService_GetSettings_FullMethodName          = "/reparto.v1.AdminService/GetSettings"
+	AdminService_ListTextPeers_FullMethodName        = "/reparto.v1.AdminService/ListTextPeers"
+	AdminService_ReportTextPeers_FullMethodName      = "/reparto.v1.AdminService/ReportTextPeers"
 )
 
 // AdminServiceClient is the client API for AdminService service.
@@ -68,11 +69,16 @@ type AdminServiceClient interface {
 	PauseFunction(ctx context.Context, in *PauseFunctionRequest, opts ...grpc.CallOption) (*PauseFunctionResponse, error)
 	// ResumeFunction ends a pause. It does nothing if the function is not paused.
 	ResumeFunction(ctx context.Context, in *ResumeFunctionRequest, opts ...grpc.CallOption) (*ResumeFunctionResponse, error)
-	// SetFunctionLimits replaces all limits of a function. They apply to queued tasks too;
-	// running tasks continue. They are stored, and reach all balancers that share the store.
+	// SetFunctionLimits replaces all limits of a function; to change some, use UpdateFunctionLimits.
+	// They apply to queued tasks too; running tasks continue. They are stored, and reach all
+	// balancers that share the store.
 	// FAILED_PRECONDITION · LIMITS_IN_FILE if the balancer's file of --functions names the
 	// function. See FunctionLimits.balance for two fields that it may keep.
 	SetFunctionLimits(ctx context.Context, in *SetFunctionLimitsRequest, opts ...grpc.CallOption) (*SetFunctionLimitsResponse, error)
+	// UpdateFunctionLimits changes the limits that the request names, and keeps all others. It is
+	// atomic: of two requests at different balancers, the later one sees the result of the earlier.
+	// It is refused like SetFunctionLimits, also if the new limits exclude one that is kept.
+	UpdateFunctionLimits(ctx context.Context, in *UpdateFunctionLimitsRequest, opts ...grpc.CallOption) (*UpdateFunctionLimitsResponse, error)
 	// GetFunctionLimits returns the limits of a function that are in force at this balancer.
 	GetFunctionLimits(ctx context.Context, in *GetFunctionLimitsRequest, opts ...grpc.CallOption) (*GetFunctionLimitsResponse, error)
 	// ListKeys lists the keys of a function that are in use, those with the
@@ -203,6 +209,16 @@ func (c *adminServiceClient) SetFunctionLimits(ctx context.Context, in *SetFunct
 	return out, nil
 }
 
+func (c *adminServiceClient) UpdateFunctionLimits(ctx context.Context, in *UpdateFunctionLimitsRequest, opts ...grpc.CallOption) (*UpdateFunctionLimitsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(UpdateFunctionLimitsResponse)
+	err := c.cc.Invoke(ctx, AdminService_UpdateFunctionLimits_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *adminServiceClient) GetFunctionLimits(ctx context.Context, in *GetFunctionLimitsRequest, opts ...grpc.CallOption) (*GetFunctionLimitsResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(GetFunctionLimitsResponse)
@@ -313,11 +329,16 @@ type AdminServiceServer interface {
 	PauseFunction(context.Context, *PauseFunctionRequest) (*PauseFunctionResponse, error)
 	// ResumeFunction ends a pause. It does nothing if the function is not paused.
 	ResumeFunction(context.Context, *ResumeFunctionRequest) (*ResumeFunctionResponse, error)
-	// SetFunctionLimits replaces all limits of a function. They apply to queued tasks too;
-	// running tasks continue. They are stored, and reach all balancers that share the store.
+	// SetFunctionLimits replaces all limits of a function; to change some, use UpdateFunctionLimits.
+	// They apply to queued tasks too; running tasks continue. They are stored, and reach all
+	// balancers that share the store.
 	// FAILED_PRECONDITION · LIMITS_IN_FILE if the balancer's file of --functions names the
 	// function. See FunctionLimits.balance for two fields that it may keep.
 	SetFunctionLimits(context.Context, *SetFunctionLimitsRequest) (*SetFunctionLimitsResponse, error)
+	// UpdateFunctionLimits changes the limits that the request names, and keeps all others. It is
+	// atomic: of two requests at different balancers, the later one sees the result of the earlier.
+	// It is refused like SetFunctionLimits, also if the new limits exclude one that is kept.
+	UpdateFunctionLimits(context.Context, *UpdateFunctionLimitsRequest) (*UpdateFunctionLimitsResponse, error)
 	// GetFunctionLimits returns the limits of a function that are in force at this balancer.
 	GetFunctionLimits(context.Context, *GetFunctionLimitsRequest) (*GetFunctionLimitsResponse, error)
 	// ListKeys lists the keys of a function that are in use, those with the
@@ -384,6 +405,9 @@ func (UnimplementedAdminServiceServer) ResumeFunction(context.Context, *ResumeFu
 }
 func (UnimplementedAdminServiceServer) SetFunctionLimits(context.Context, *SetFunctionLimitsRequest) (*SetFunctionLimitsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method SetFunctionLimits not implemented")
+}
+func (UnimplementedAdminServiceServer) UpdateFunctionLimits(context.Context, *UpdateFunctionLimitsRequest) (*UpdateFunctionLimitsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method UpdateFunctionLimits not implemented")
 }
 func (UnimplementedAdminServiceServer) GetFunctionLimits(context.Context, *GetFunctionLimitsRequest) (*GetFunctionLimitsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method GetFunctionLimits not implemented")
@@ -592,6 +616,24 @@ func _AdminService_SetFunctionLimits_Handler(srv interface{}, ctx context.Contex
 	return interceptor(ctx, in, info, handler)
 }
 
+func _AdminService_UpdateFunctionLimits_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(UpdateFunctionLimitsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AdminServiceServer).UpdateFunctionLimits(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: AdminService_UpdateFunctionLimits_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AdminServiceServer).UpdateFunctionLimits(ctx, req.(*UpdateFunctionLimitsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _AdminService_GetFunctionLimits_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(GetFunctionLimitsRequest)
 	if err := dec(in); err != nil {
@@ -778,6 +820,10 @@ var AdminService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "SetFunctionLimits",
 			Handler:    _AdminService_SetFunctionLimits_Handler,
+		},
+		{
+			MethodName: "UpdateFunctionLimits",
+			Handler:    _AdminService_UpdateFunctionLimits_Handler,
 		},
 		{
 			MethodName: "GetFunctionLimits",

@@ -116,6 +116,9 @@ const (
 	Reason_TEXT_ADAPTER_LIMIT Reason = 35
 	// FAILED_PRECONDITION: the limits of the function come from the balancer's file.
 	Reason_LIMITS_IN_FILE Reason = 264
+	// FAILED_PRECONDITION: the function has a limit that the request does not name, and would remove.
+	// The metadata `limits` has the names of such limits, between commas.
+	Reason_LIMITS_NOT_NAMED Reason = 780
 	// The call has neither a token nor a client certificate.
 	Reason_NO_CREDENTIALS  Reason = 40
 	Reason_BAD_TOKEN       Reason = 41
@@ -477,6 +480,7 @@ var (
 		34:  "TEXT_ADAPTER_REPLACED",
 		35:  "TEXT_ADAPTER_LIMIT",
 		264: "LIMITS_IN_FILE",
+		780: "LIMITS_NOT_NAMED",
 		40:  "NO_CREDENTIALS",
 		41:  "BAD_TOKEN",
 		42:  "TOKEN_EXPIRED",
@@ -702,6 +706,7 @@ var (
 		"TEXT_ADAPTER_REPLACED":        34,
 		"TEXT_ADAPTER_LIMIT":           35,
 		"LIMITS_IN_FILE":               264,
+		"LIMITS_NOT_NAMED":             780,
 		"NO_CREDENTIALS":               40,
 		"BAD_TOKEN":                    41,
 		"TOKEN_EXPIRED":                42,
@@ -929,7 +934,7 @@ var File_reparto_v1_reason_proto protoreflect.FileDescriptor
 const file_reparto_v1_reason_proto_rawDesc = "" +
 	"\n" +
 	"\x17reparto/v1/reason.proto\x12\n" +
-	"reparto.v1*\xfc \n" +
+	"reparto.v1*\x93!\n" +
 	"\x06Reason\x12\x16\n" +
 	"\x12REASON_UNSPECIFIED\x10\x00\x12\f\n" +
 	"\bINTERNAL\x10\x01\x12\x0e\n" +
@@ -963,7 +968,8 @@ const file_reparto_v1_reason_proto_rawDesc = "" +
 	"\x12TEXT_ADAPTER_TAKEN\x10!\x12\x19\n" +
 	"\x15TEXT_ADAPTER_REPLACED\x10\"\x12\x16\n" +
 	"\x12TEXT_ADAPTER_LIMIT\x10#\x12\x13\n" +
-	"\x0eLIMITS_IN_FILE\x10\x88\x02\x12\x12\n" +
+	"\x0eLIMITS_IN_FILE\x10\x88\x02\x12\x15\n" +
+	"\x10LIMITS_NOT_NAMED\x10\x8c\x06\x12\x12\n" +
 	"\x0eNO_CREDENTIALS\x10(\x12\r\n" +
 	"\tBAD_TOKEN\x10)\x12\x11\n" +
 	"\rTOKEN_EXPIRED\x10*\x12\x13\n" +

@@ -4043,16 +4043,20 @@ type TaskFilter struct {
 	NoParent bool `protobuf:"varint,15,opt,name=no_parent,json=noParent,proto3" json:"no_parent,omitempty"`
 	// Only manual tasks.
 	Manual bool `protobuf:"varint,16,opt,name=manual,proto3" json:"manual,omitempty"`
-	// Tasks that have been in their present state since before this time. Give a bulk action the time at which
-	// its tasks were counted, and it leaves out those that have entered the state since.
+	// Tasks that have been in their present state since before this time.
 	//
 	// A finished task counts from its `finish_time`, a running one from the start of its attempt, and a queued one
-	// from the moment at which it became due. A scheduled one counts from the end of its last attempt, or from its
-	// `enqueue_time` if it has had none, also after a retry by hand.
+	// from the moment at which it became due. A scheduled one counts from the latest of its `enqueue_time`, the
+	// end of its last attempt, and its last retry by hand.
 	ChangedBefore *timestamppb.Timestamp `protobuf:"bytes,17,opt,name=changed_before,json=changedBefore,proto3" json:"changed_before,omitempty"`
 	// Tasks that have ended with a `failure.message` that contains this text, in the same case. Only the message that
 	// is stored with the outcome counts, not those of earlier attempts.
-	ErrorMessage  string `protobuf:"bytes,18,opt,name=error_message,json=errorMessage,proto3" json:"error_message,omitempty"`
+	ErrorMessage string `protobuf:"bytes,18,opt,name=error_message,json=errorMessage,proto3" json:"error_message,omitempty"`
+	// `counted_at` of the first response of a dry run. It leaves out the tasks that have come to match the other
+	// conditions since: those that were enqueued, retried or finished later, or that have entered a state or reached a
+	// worker that the filter asks for. A bulk retry or delete also judges their dependencies and dependents as of that
+	// time. A filter that has only this field counts as empty.
+	CountedAt     *timestamppb.Timestamp `protobuf:"bytes,19,opt,name=counted_at,json=countedAt,proto3" json:"counted_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4211,6 +4215,13 @@ func (x *TaskFilter) GetErrorMessage() string {
 		return x.ErrorMessage
 	}
 	return ""
+}
+
+func (x *TaskFilter) GetCountedAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.CountedAt
+	}
+	return nil
 }
 
 type ListTasksResponse struct {
@@ -5409,7 +5420,9 @@ type RescheduleTasksResponse struct {
 	// SCHEDULED tasks that were left out, and are not in `matched`: they wait for more than their time,
 	// would expire first, or are of a function that the caller may not submit. A dry run matches a
 	// delayed task even if it is behind another of its key.
-	Refused       int64 `protobuf:"varint,4,opt,name=refused,proto3" json:"refused,omitempty"`
+	Refused int64 `protobuf:"varint,4,opt,name=refused,proto3" json:"refused,omitempty"`
+	// As in CancelTasksResponse.
+	CountedAt     *timestamppb.Timestamp `protobuf:"bytes,20,opt,name=counted_at,json=countedAt,proto3" json:"counted_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5470,6 +5483,13 @@ func (x *RescheduleTasksResponse) GetRefused() int64 {
 		return x.Refused
 	}
 	return 0
+}
+
+func (x *RescheduleTasksResponse) GetCountedAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.CountedAt
+	}
+	return nil
 }
 
 // DeleteTaskRequest names the task to delete.
@@ -5629,7 +5649,9 @@ type CancelTasksResponse struct {
 	// Clean-ups, and their children, that were left out because the filter does not name the clean-up's function.
 	CleanUps int64 `protobuf:"varint,4,opt,name=clean_ups,json=cleanUps,proto3" json:"clean_ups,omitempty"`
 	// Other tasks that were left out, because an end user may not change them.
-	Refused       int64 `protobuf:"varint,5,opt,name=refused,proto3" json:"refused,omitempty"`
+	Refused int64 `protobuf:"varint,5,opt,name=refused,proto3" json:"refused,omitempty"`
+	// Only in the first response of a dry run: when it began, in whole milliseconds. See TaskFilter.counted_at.
+	CountedAt     *timestamppb.Timestamp `protobuf:"bytes,20,opt,name=counted_at,json=countedAt,proto3" json:"counted_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5697,6 +5719,13 @@ func (x *CancelTasksResponse) GetRefused() int64 {
 		return x.Refused
 	}
 	return 0
+}
+
+func (x *CancelTasksResponse) GetCountedAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.CountedAt
+	}
+	return nil
 }
 
 type RetryTasksRequest struct {
@@ -5793,7 +5822,9 @@ type RetryTasksResponse struct {
 	// RetryTask of each retries it, or says why it can't.
 	Refused int64 `protobuf:"varint,13,opt,name=refused,proto3" json:"refused,omitempty"`
 	// How many of `refused` were left out because they have clean-ups. These need RetryTaskRequest.from_name.
-	WithCleanUps  int64 `protobuf:"varint,14,opt,name=with_clean_ups,json=withCleanUps,proto3" json:"with_clean_ups,omitempty"`
+	WithCleanUps int64 `protobuf:"varint,14,opt,name=with_clean_ups,json=withCleanUps,proto3" json:"with_clean_ups,omitempty"`
+	// As in CancelTasksResponse.
+	CountedAt     *timestamppb.Timestamp `protobuf:"bytes,20,opt,name=counted_at,json=countedAt,proto3" json:"counted_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5884,6 +5915,13 @@ func (x *RetryTasksResponse) GetWithCleanUps() int64 {
 	return 0
 }
 
+func (x *RetryTasksResponse) GetCountedAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.CountedAt
+	}
+	return nil
+}
+
 // DeleteTasksRequest selects the tasks to delete.
 type DeleteTasksRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -5960,8 +5998,10 @@ type DeleteTasksResponse struct {
 	// Tasks that were left out, and are not in `matched`, because a dependent or an unfinished clean-up still needs them.
 	Needed int64 `protobuf:"varint,4,opt,name=needed,proto3" json:"needed,omitempty"`
 	// As in CancelTasksResponse. A clean-up that has succeeded or was cancelled is deleted like any task.
-	CleanUps      int64 `protobuf:"varint,5,opt,name=clean_ups,json=cleanUps,proto3" json:"clean_ups,omitempty"`
-	Refused       int64 `protobuf:"varint,6,opt,name=refused,proto3" json:"refused,omitempty"`
+	CleanUps int64 `protobuf:"varint,5,opt,name=clean_ups,json=cleanUps,proto3" json:"clean_ups,omitempty"`
+	Refused  int64 `protobuf:"varint,6,opt,name=refused,proto3" json:"refused,omitempty"`
+	// As in CancelTasksResponse.
+	CountedAt     *timestamppb.Timestamp `protobuf:"bytes,20,opt,name=counted_at,json=countedAt,proto3" json:"counted_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6036,6 +6076,13 @@ func (x *DeleteTasksResponse) GetRefused() int64 {
 		return x.Refused
 	}
 	return 0
+}
+
+func (x *DeleteTasksResponse) GetCountedAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.CountedAt
+	}
+	return nil
 }
 
 type ListFailureReasonsRequest struct {
@@ -7490,7 +7537,7 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"page_token\x18\x04 \x01(\tR\tpageToken\x12.\n" +
 	"\x06filter\x18\x05 \x01(\v2\x16.reparto.v1.TaskFilterR\x06filter\x12+\n" +
 	"\x05order\x18\x06 \x01(\x0e2\x15.reparto.v1.TaskOrderR\x05order\x12\x1a\n" +
-	"\bpreviews\x18\a \x01(\bR\bpreviews\"\xdd\x05\n" +
+	"\bpreviews\x18\a \x01(\bR\bpreviews\"\x98\x06\n" +
 	"\n" +
 	"TaskFilter\x12+\n" +
 	"\x05state\x18\x01 \x01(\x0e2\x15.reparto.v1.TaskStateR\x05state\x12\x1a\n" +
@@ -7512,7 +7559,9 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\tno_parent\x18\x0f \x01(\bR\bnoParent\x12\x16\n" +
 	"\x06manual\x18\x10 \x01(\bR\x06manual\x12A\n" +
 	"\x0echanged_before\x18\x11 \x01(\v2\x1a.google.protobuf.TimestampR\rchangedBefore\x12#\n" +
-	"\rerror_message\x18\x12 \x01(\tR\ferrorMessage\x1a;\n" +
+	"\rerror_message\x18\x12 \x01(\tR\ferrorMessage\x129\n" +
+	"\n" +
+	"counted_at\x18\x13 \x01(\v2\x1a.google.protobuf.TimestampR\tcountedAt\x1a;\n" +
 	"\rMetadataEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"c\n" +
@@ -7605,12 +7654,14 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\x05delay\x18\x05 \x01(\v2\x19.google.protobuf.DurationR\x05delay\x12;\n" +
 	"\ftime_to_live\x18\x06 \x01(\v2\x19.google.protobuf.DurationR\n" +
 	"timeToLive\x12!\n" +
-	"\fretries_only\x18\a \x01(\bR\vretriesOnly\"\x8f\x01\n" +
+	"\fretries_only\x18\a \x01(\bR\vretriesOnly\"\xca\x01\n" +
 	"\x17RescheduleTasksResponse\x12\x18\n" +
 	"\amatched\x18\x01 \x01(\x03R\amatched\x12\x18\n" +
 	"\achanged\x18\x02 \x01(\x03R\achanged\x12&\n" +
 	"\x0fnext_page_token\x18\x03 \x01(\tR\rnextPageToken\x12\x18\n" +
-	"\arefused\x18\x04 \x01(\x03R\arefused\",\n" +
+	"\arefused\x18\x04 \x01(\x03R\arefused\x129\n" +
+	"\n" +
+	"counted_at\x18\x14 \x01(\v2\x1a.google.protobuf.TimestampR\tcountedAt\",\n" +
 	"\x11DeleteTaskRequest\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\"\x14\n" +
 	"\x12DeleteTaskResponse\"|\n" +
@@ -7618,19 +7669,21 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\x06filter\x18\x01 \x01(\v2\x16.reparto.v1.TaskFilterR\x06filter\x12\x17\n" +
 	"\adry_run\x18\x02 \x01(\bR\x06dryRun\x12\x1d\n" +
 	"\n" +
-	"page_token\x18\x03 \x01(\tR\tpageToken\"\xa8\x01\n" +
+	"page_token\x18\x03 \x01(\tR\tpageToken\"\xe3\x01\n" +
 	"\x13CancelTasksResponse\x12\x18\n" +
 	"\amatched\x18\x01 \x01(\x03R\amatched\x12\x18\n" +
 	"\achanged\x18\x02 \x01(\x03R\achanged\x12&\n" +
 	"\x0fnext_page_token\x18\x03 \x01(\tR\rnextPageToken\x12\x1b\n" +
 	"\tclean_ups\x18\x04 \x01(\x03R\bcleanUps\x12\x18\n" +
-	"\arefused\x18\x05 \x01(\x03R\arefused\"\xaa\x01\n" +
+	"\arefused\x18\x05 \x01(\x03R\arefused\x129\n" +
+	"\n" +
+	"counted_at\x18\x14 \x01(\v2\x1a.google.protobuf.TimestampR\tcountedAt\"\xaa\x01\n" +
 	"\x11RetryTasksRequest\x12.\n" +
 	"\x06filter\x18\x01 \x01(\v2\x16.reparto.v1.TaskFilterR\x06filter\x12\x17\n" +
 	"\adry_run\x18\x02 \x01(\bR\x06dryRun\x12\x1d\n" +
 	"\n" +
 	"page_token\x18\x03 \x01(\tR\tpageToken\x12-\n" +
-	"\x12include_dependents\x18\x04 \x01(\bR\x11includeDependents\"\xad\x02\n" +
+	"\x12include_dependents\x18\x04 \x01(\bR\x11includeDependents\"\xe8\x02\n" +
 	"\x12RetryTasksResponse\x12\x18\n" +
 	"\amatched\x18\x01 \x01(\x03R\amatched\x12\x18\n" +
 	"\achanged\x18\x02 \x01(\x03R\achanged\x12&\n" +
@@ -7642,19 +7695,23 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"dependents\x12\"\n" +
 	"\fdependencies\x18\f \x01(\x03R\fdependencies\x12\x18\n" +
 	"\arefused\x18\r \x01(\x03R\arefused\x12$\n" +
-	"\x0ewith_clean_ups\x18\x0e \x01(\x03R\fwithCleanUps\"|\n" +
+	"\x0ewith_clean_ups\x18\x0e \x01(\x03R\fwithCleanUps\x129\n" +
+	"\n" +
+	"counted_at\x18\x14 \x01(\v2\x1a.google.protobuf.TimestampR\tcountedAt\"|\n" +
 	"\x12DeleteTasksRequest\x12.\n" +
 	"\x06filter\x18\x01 \x01(\v2\x16.reparto.v1.TaskFilterR\x06filter\x12\x17\n" +
 	"\adry_run\x18\x02 \x01(\bR\x06dryRun\x12\x1d\n" +
 	"\n" +
-	"page_token\x18\x03 \x01(\tR\tpageToken\"\xc0\x01\n" +
+	"page_token\x18\x03 \x01(\tR\tpageToken\"\xfb\x01\n" +
 	"\x13DeleteTasksResponse\x12\x18\n" +
 	"\amatched\x18\x01 \x01(\x03R\amatched\x12\x18\n" +
 	"\achanged\x18\x02 \x01(\x03R\achanged\x12&\n" +
 	"\x0fnext_page_token\x18\x03 \x01(\tR\rnextPageToken\x12\x16\n" +
 	"\x06needed\x18\x04 \x01(\x03R\x06needed\x12\x1b\n" +
 	"\tclean_ups\x18\x05 \x01(\x03R\bcleanUps\x12\x18\n" +
-	"\arefused\x18\x06 \x01(\x03R\arefused\"j\n" +
+	"\arefused\x18\x06 \x01(\x03R\arefused\x129\n" +
+	"\n" +
+	"counted_at\x18\x14 \x01(\v2\x1a.google.protobuf.TimestampR\tcountedAt\"j\n" +
 	"\x19ListFailureReasonsRequest\x12.\n" +
 	"\x06filter\x18\x01 \x01(\v2\x16.reparto.v1.TaskFilterR\x06filter\x12\x1d\n" +
 	"\n" +
@@ -8033,99 +8090,104 @@ var file_reparto_v1_task_proto_depIdxs = []int32{
 	90,  // 87: reparto.v1.TaskFilter.enqueued_before:type_name -> google.protobuf.Timestamp
 	87,  // 88: reparto.v1.TaskFilter.metadata:type_name -> reparto.v1.TaskFilter.MetadataEntry
 	90,  // 89: reparto.v1.TaskFilter.changed_before:type_name -> google.protobuf.Timestamp
-	29,  // 90: reparto.v1.ListTasksResponse.tasks:type_name -> reparto.v1.Task
-	29,  // 91: reparto.v1.CancelTaskResponse.task:type_name -> reparto.v1.Task
-	10,  // 92: reparto.v1.AnswerTaskRequest.failure:type_name -> reparto.v1.Failure
-	29,  // 93: reparto.v1.AnswerTaskResponse.task:type_name -> reparto.v1.Task
-	29,  // 94: reparto.v1.RetryTaskResponse.task:type_name -> reparto.v1.Task
-	54,  // 95: reparto.v1.RetryTaskResponse.dependents:type_name -> reparto.v1.RetriedDependents
-	53,  // 96: reparto.v1.RetryTaskResponse.plan:type_name -> reparto.v1.RetryPlan
-	49,  // 97: reparto.v1.RepairTaskRequest.retry:type_name -> reparto.v1.RetryTaskRequest
-	50,  // 98: reparto.v1.RepairTaskResponse.retry:type_name -> reparto.v1.RetryTaskResponse
-	90,  // 99: reparto.v1.RescheduleTaskRequest.run_at:type_name -> google.protobuf.Timestamp
-	88,  // 100: reparto.v1.RescheduleTaskRequest.delay:type_name -> google.protobuf.Duration
-	88,  // 101: reparto.v1.RescheduleTaskRequest.time_to_live:type_name -> google.protobuf.Duration
-	29,  // 102: reparto.v1.RescheduleTaskResponse.task:type_name -> reparto.v1.Task
-	41,  // 103: reparto.v1.RescheduleTasksRequest.filter:type_name -> reparto.v1.TaskFilter
-	90,  // 104: reparto.v1.RescheduleTasksRequest.run_at:type_name -> google.protobuf.Timestamp
-	88,  // 105: reparto.v1.RescheduleTasksRequest.delay:type_name -> google.protobuf.Duration
-	88,  // 106: reparto.v1.RescheduleTasksRequest.time_to_live:type_name -> google.protobuf.Duration
-	41,  // 107: reparto.v1.CancelTasksRequest.filter:type_name -> reparto.v1.TaskFilter
-	41,  // 108: reparto.v1.RetryTasksRequest.filter:type_name -> reparto.v1.TaskFilter
-	54,  // 109: reparto.v1.RetryTasksResponse.dependents:type_name -> reparto.v1.RetriedDependents
-	41,  // 110: reparto.v1.DeleteTasksRequest.filter:type_name -> reparto.v1.TaskFilter
-	41,  // 111: reparto.v1.ListFailureReasonsRequest.filter:type_name -> reparto.v1.TaskFilter
-	69,  // 112: reparto.v1.ListFailureReasonsResponse.reasons:type_name -> reparto.v1.FailureReason
-	90,  // 113: reparto.v1.FailureReason.last_time:type_name -> google.protobuf.Timestamp
-	0,   // 114: reparto.v1.ExplainTaskResponse.state:type_name -> reparto.v1.TaskState
-	90,  // 115: reparto.v1.ExplainTaskResponse.run_at:type_name -> google.protobuf.Timestamp
-	88,  // 116: reparto.v1.ExplainTaskResponse.running_for:type_name -> google.protobuf.Duration
-	88,  // 117: reparto.v1.ExplainTaskResponse.last_heard_ago:type_name -> google.protobuf.Duration
-	90,  // 118: reparto.v1.ExplainTaskResponse.scheduled_time:type_name -> google.protobuf.Timestamp
-	21,  // 119: reparto.v1.ExplainTaskResponse.waiting:type_name -> reparto.v1.Waiting
-	22,  // 120: reparto.v1.ExplainTaskResponse.cause:type_name -> reparto.v1.Cause
-	32,  // 121: reparto.v1.ExplainTaskResponse.running_step:type_name -> reparto.v1.StepTry
-	18,  // 122: reparto.v1.RunTaskRequest.task:type_name -> reparto.v1.EnqueueTask
-	88,  // 123: reparto.v1.RunTaskRequest.wait:type_name -> google.protobuf.Duration
-	29,  // 124: reparto.v1.RunTaskResponse.task:type_name -> reparto.v1.Task
-	29,  // 125: reparto.v1.WatchTasksResponse.task:type_name -> reparto.v1.Task
-	76,  // 126: reparto.v1.OutputItem.progress:type_name -> reparto.v1.TaskProgress
-	5,   // 127: reparto.v1.ReadOutputRequest.kinds:type_name -> reparto.v1.OutputKind
-	77,  // 128: reparto.v1.ReadOutputResponse.items:type_name -> reparto.v1.OutputItem
-	29,  // 129: reparto.v1.ReadOutputResponse.task:type_name -> reparto.v1.Task
-	6,   // 130: reparto.v1.TaskService.Submit:input_type -> reparto.v1.SubmitRequest
-	6,   // 131: reparto.v1.TaskService.StreamCall:input_type -> reparto.v1.SubmitRequest
-	11,  // 132: reparto.v1.TaskService.SubmitStream:input_type -> reparto.v1.SubmitStreamRequest
-	17,  // 133: reparto.v1.TaskService.Enqueue:input_type -> reparto.v1.EnqueueRequest
-	26,  // 134: reparto.v1.TaskService.EnqueueStream:input_type -> reparto.v1.EnqueueStreamRequest
-	36,  // 135: reparto.v1.TaskService.GetTask:input_type -> reparto.v1.GetTaskRequest
-	38,  // 136: reparto.v1.TaskService.WaitTask:input_type -> reparto.v1.WaitTaskRequest
-	40,  // 137: reparto.v1.TaskService.ListTasks:input_type -> reparto.v1.ListTasksRequest
-	43,  // 138: reparto.v1.TaskService.CancelTask:input_type -> reparto.v1.CancelTaskRequest
-	45,  // 139: reparto.v1.TaskService.AnswerTask:input_type -> reparto.v1.AnswerTaskRequest
-	47,  // 140: reparto.v1.TaskService.SendSignal:input_type -> reparto.v1.SendSignalRequest
-	49,  // 141: reparto.v1.TaskService.RetryTask:input_type -> reparto.v1.RetryTaskRequest
-	51,  // 142: reparto.v1.TaskService.RepairTask:input_type -> reparto.v1.RepairTaskRequest
-	55,  // 143: reparto.v1.TaskService.RescheduleTask:input_type -> reparto.v1.RescheduleTaskRequest
-	59,  // 144: reparto.v1.TaskService.DeleteTask:input_type -> reparto.v1.DeleteTaskRequest
-	61,  // 145: reparto.v1.TaskService.CancelTasks:input_type -> reparto.v1.CancelTasksRequest
-	63,  // 146: reparto.v1.TaskService.RetryTasks:input_type -> reparto.v1.RetryTasksRequest
-	57,  // 147: reparto.v1.TaskService.RescheduleTasks:input_type -> reparto.v1.RescheduleTasksRequest
-	65,  // 148: reparto.v1.TaskService.DeleteTasks:input_type -> reparto.v1.DeleteTasksRequest
-	67,  // 149: reparto.v1.TaskService.ListFailureReasons:input_type -> reparto.v1.ListFailureReasonsRequest
-	70,  // 150: reparto.v1.TaskService.ExplainTask:input_type -> reparto.v1.ExplainTaskRequest
-	72,  // 151: reparto.v1.TaskService.RunTask:input_type -> reparto.v1.RunTaskRequest
-	74,  // 152: reparto.v1.TaskService.WatchTasks:input_type -> reparto.v1.WatchTasksRequest
-	78,  // 153: reparto.v1.TaskService.ReadOutput:input_type -> reparto.v1.ReadOutputRequest
-	7,   // 154: reparto.v1.TaskService.Submit:output_type -> reparto.v1.SubmitResponse
-	8,   // 155: reparto.v1.TaskService.StreamCall:output_type -> reparto.v1.StreamCallResponse
-	13,  // 156: reparto.v1.TaskService.SubmitStream:output_type -> reparto.v1.SubmitStreamResponse
-	25,  // 157: reparto.v1.TaskService.Enqueue:output_type -> reparto.v1.EnqueueResponse
-	27,  // 158: reparto.v1.TaskService.EnqueueStream:output_type -> reparto.v1.EnqueueStreamResponse
-	37,  // 159: reparto.v1.TaskService.GetTask:output_type -> reparto.v1.GetTaskResponse
-	39,  // 160: reparto.v1.TaskService.WaitTask:output_type -> reparto.v1.WaitTaskResponse
-	42,  // 161: reparto.v1.TaskService.ListTasks:output_type -> reparto.v1.ListTasksResponse
-	44,  // 162: reparto.v1.TaskService.CancelTask:output_type -> reparto.v1.CancelTaskResponse
-	46,  // 163: reparto.v1.TaskService.AnswerTask:output_type -> reparto.v1.AnswerTaskResponse
-	48,  // 164: reparto.v1.TaskService.SendSignal:output_type -> reparto.v1.SendSignalResponse
-	50,  // 165: reparto.v1.TaskService.RetryTask:output_type -> reparto.v1.RetryTaskResponse
-	52,  // 166: reparto.v1.TaskService.RepairTask:output_type -> reparto.v1.RepairTaskResponse
-	56,  // 167: reparto.v1.TaskService.RescheduleTask:output_type -> reparto.v1.RescheduleTaskResponse
-	60,  // 168: reparto.v1.TaskService.DeleteTask:output_type -> reparto.v1.DeleteTaskResponse
-	62,  // 169: reparto.v1.TaskService.CancelTasks:output_type -> reparto.v1.CancelTasksResponse
-	64,  // 170: reparto.v1.TaskService.RetryTasks:output_type -> reparto.v1.RetryTasksResponse
-	58,  // 171: reparto.v1.TaskService.RescheduleTasks:output_type -> reparto.v1.RescheduleTasksResponse
-	66,  // 172: reparto.v1.TaskService.DeleteTasks:output_type -> reparto.v1.DeleteTasksResponse
-	68,  // 173: reparto.v1.TaskService.ListFailureReasons:output_type -> reparto.v1.ListFailureReasonsResponse
-	71,  // 174: reparto.v1.TaskService.ExplainTask:output_type -> reparto.v1.ExplainTaskResponse
-	73,  // 175: reparto.v1.TaskService.RunTask:output_type -> reparto.v1.RunTaskResponse
-	75,  // 176: reparto.v1.TaskService.WatchTasks:output_type -> reparto.v1.WatchTasksResponse
-	79,  // 177: reparto.v1.TaskService.ReadOutput:output_type -> reparto.v1.ReadOutputResponse
-	154, // [154:178] is the sub-list for method output_type
-	130, // [130:154] is the sub-list for method input_type
-	130, // [130:130] is the sub-list for extension type_name
-	130, // [130:130] is the sub-list for extension extendee
-	0,   // [0:130] is the sub-list for field type_name
+	90,  // 90: reparto.v1.TaskFilter.counted_at:type_name -> google.protobuf.Timestamp
+	29,  // 91: reparto.v1.ListTasksResponse.tasks:type_name -> reparto.v1.Task
+	29,  // 92: reparto.v1.CancelTaskResponse.task:type_name -> reparto.v1.Task
+	10,  // 93: reparto.v1.AnswerTaskRequest.failure:type_name -> reparto.v1.Failure
+	29,  // 94: reparto.v1.AnswerTaskResponse.task:type_name -> reparto.v1.Task
+	29,  // 95: reparto.v1.RetryTaskResponse.task:type_name -> reparto.v1.Task
+	54,  // 96: reparto.v1.RetryTaskResponse.dependents:type_name -> reparto.v1.RetriedDependents
+	53,  // 97: reparto.v1.RetryTaskResponse.plan:type_name -> reparto.v1.RetryPlan
+	49,  // 98: reparto.v1.RepairTaskRequest.retry:type_name -> reparto.v1.RetryTaskRequest
+	50,  // 99: reparto.v1.RepairTaskResponse.retry:type_name -> reparto.v1.RetryTaskResponse
+	90,  // 100: reparto.v1.RescheduleTaskRequest.run_at:type_name -> google.protobuf.Timestamp
+	88,  // 101: reparto.v1.RescheduleTaskRequest.delay:type_name -> google.protobuf.Duration
+	88,  // 102: reparto.v1.RescheduleTaskRequest.time_to_live:type_name -> google.protobuf.Duration
+	29,  // 103: reparto.v1.RescheduleTaskResponse.task:type_name -> reparto.v1.Task
+	41,  // 104: reparto.v1.RescheduleTasksRequest.filter:type_name -> reparto.v1.TaskFilter
+	90,  // 105: reparto.v1.RescheduleTasksRequest.run_at:type_name -> google.protobuf.Timestamp
+	88,  // 106: reparto.v1.RescheduleTasksRequest.delay:type_name -> google.protobuf.Duration
+	88,  // 107: reparto.v1.RescheduleTasksRequest.time_to_live:type_name -> google.protobuf.Duration
+	90,  // 108: reparto.v1.RescheduleTasksResponse.counted_at:type_name -> google.protobuf.Timestamp
+	41,  // 109: reparto.v1.CancelTasksRequest.filter:type_name -> reparto.v1.TaskFilter
+	90,  // 110: reparto.v1.CancelTasksResponse.counted_at:type_name -> google.protobuf.Timestamp
+	41,  // 111: reparto.v1.RetryTasksRequest.filter:type_name -> reparto.v1.TaskFilter
+	54,  // 112: reparto.v1.RetryTasksResponse.dependents:type_name -> reparto.v1.RetriedDependents
+	90,  // 113: reparto.v1.RetryTasksResponse.counted_at:type_name -> google.protobuf.Timestamp
+	41,  // 114: reparto.v1.DeleteTasksRequest.filter:type_name -> reparto.v1.TaskFilter
+	90,  // 115: reparto.v1.DeleteTasksResponse.counted_at:type_name -> google.protobuf.Timestamp
+	41,  // 116: reparto.v1.ListFailureReasonsRequest.filter:type_name -> reparto.v1.TaskFilter
+	69,  // 117: reparto.v1.ListFailureReasonsResponse.reasons:type_name -> reparto.v1.FailureReason
+	90,  // 118: reparto.v1.FailureReason.last_time:type_name -> google.protobuf.Timestamp
+	0,   // 119: reparto.v1.ExplainTaskResponse.state:type_name -> reparto.v1.TaskState
+	90,  // 120: reparto.v1.ExplainTaskResponse.run_at:type_name -> google.protobuf.Timestamp
+	88,  // 121: reparto.v1.ExplainTaskResponse.running_for:type_name -> google.protobuf.Duration
+	88,  // 122: reparto.v1.ExplainTaskResponse.last_heard_ago:type_name -> google.protobuf.Duration
+	90,  // 123: reparto.v1.ExplainTaskResponse.scheduled_time:type_name -> google.protobuf.Timestamp
+	21,  // 124: reparto.v1.ExplainTaskResponse.waiting:type_name -> reparto.v1.Waiting
+	22,  // 125: reparto.v1.ExplainTaskResponse.cause:type_name -> reparto.v1.Cause
+	32,  // 126: reparto.v1.ExplainTaskResponse.running_step:type_name -> reparto.v1.StepTry
+	18,  // 127: reparto.v1.RunTaskRequest.task:type_name -> reparto.v1.EnqueueTask
+	88,  // 128: reparto.v1.RunTaskRequest.wait:type_name -> google.protobuf.Duration
+	29,  // 129: reparto.v1.RunTaskResponse.task:type_name -> reparto.v1.Task
+	29,  // 130: reparto.v1.WatchTasksResponse.task:type_name -> reparto.v1.Task
+	76,  // 131: reparto.v1.OutputItem.progress:type_name -> reparto.v1.TaskProgress
+	5,   // 132: reparto.v1.ReadOutputRequest.kinds:type_name -> reparto.v1.OutputKind
+	77,  // 133: reparto.v1.ReadOutputResponse.items:type_name -> reparto.v1.OutputItem
+	29,  // 134: reparto.v1.ReadOutputResponse.task:type_name -> reparto.v1.Task
+	6,   // 135: reparto.v1.TaskService.Submit:input_type -> reparto.v1.SubmitRequest
+	6,   // 136: reparto.v1.TaskService.StreamCall:input_type -> reparto.v1.SubmitRequest
+	11,  // 137: reparto.v1.TaskService.SubmitStream:input_type -> reparto.v1.SubmitStreamRequest
+	17,  // 138: reparto.v1.TaskService.Enqueue:input_type -> reparto.v1.EnqueueRequest
+	26,  // 139: reparto.v1.TaskService.EnqueueStream:input_type -> reparto.v1.EnqueueStreamRequest
+	36,  // 140: reparto.v1.TaskService.GetTask:input_type -> reparto.v1.GetTaskRequest
+	38,  // 141: reparto.v1.TaskService.WaitTask:input_type -> reparto.v1.WaitTaskRequest
+	40,  // 142: reparto.v1.TaskService.ListTasks:input_type -> reparto.v1.ListTasksRequest
+	43,  // 143: reparto.v1.TaskService.CancelTask:input_type -> reparto.v1.CancelTaskRequest
+	45,  // 144: reparto.v1.TaskService.AnswerTask:input_type -> reparto.v1.AnswerTaskRequest
+	47,  // 145: reparto.v1.TaskService.SendSignal:input_type -> reparto.v1.SendSignalRequest
+	49,  // 146: reparto.v1.TaskService.RetryTask:input_type -> reparto.v1.RetryTaskRequest
+	51,  // 147: reparto.v1.TaskService.RepairTask:input_type -> reparto.v1.RepairTaskRequest
+	55,  // 148: reparto.v1.TaskService.RescheduleTask:input_type -> reparto.v1.RescheduleTaskRequest
+	59,  // 149: reparto.v1.TaskService.DeleteTask:input_type -> reparto.v1.DeleteTaskRequest
+	61,  // 150: reparto.v1.TaskService.CancelTasks:input_type -> reparto.v1.CancelTasksRequest
+	63,  // 151: reparto.v1.TaskService.RetryTasks:input_type -> reparto.v1.RetryTasksRequest
+	57,  // 152: reparto.v1.TaskService.RescheduleTasks:input_type -> reparto.v1.RescheduleTasksRequest
+	65,  // 153: reparto.v1.TaskService.DeleteTasks:input_type -> reparto.v1.DeleteTasksRequest
+	67,  // 154: reparto.v1.TaskService.ListFailureReasons:input_type -> reparto.v1.ListFailureReasonsRequest
+	70,  // 155: reparto.v1.TaskService.ExplainTask:input_type -> reparto.v1.ExplainTaskRequest
+	72,  // 156: reparto.v1.TaskService.RunTask:input_type -> reparto.v1.RunTaskRequest
+	74,  // 157: reparto.v1.TaskService.WatchTasks:input_type -> reparto.v1.WatchTasksRequest
+	78,  // 158: reparto.v1.TaskService.ReadOutput:input_type -> reparto.v1.ReadOutputRequest
+	7,   // 159: reparto.v1.TaskService.Submit:output_type -> reparto.v1.SubmitResponse
+	8,   // 160: reparto.v1.TaskService.StreamCall:output_type -> reparto.v1.StreamCallResponse
+	13,  // 161: reparto.v1.TaskService.SubmitStream:output_type -> reparto.v1.SubmitStreamResponse
+	25,  // 162: reparto.v1.TaskService.Enqueue:output_type -> reparto.v1.EnqueueResponse
+	27,  // 163: reparto.v1.TaskService.EnqueueStream:output_type -> reparto.v1.EnqueueStreamResponse
+	37,  // 164: reparto.v1.TaskService.GetTask:output_type -> reparto.v1.GetTaskResponse
+	39,  // 165: reparto.v1.TaskService.WaitTask:output_type -> reparto.v1.WaitTaskResponse
+	42,  // 166: reparto.v1.TaskService.ListTasks:output_type -> reparto.v1.ListTasksResponse
+	44,  // 167: reparto.v1.TaskService.CancelTask:output_type -> reparto.v1.CancelTaskResponse
+	46,  // 168: reparto.v1.TaskService.AnswerTask:output_type -> reparto.v1.AnswerTaskResponse
+	48,  // 169: reparto.v1.TaskService.SendSignal:output_type -> reparto.v1.SendSignalResponse
+	50,  // 170: reparto.v1.TaskService.RetryTask:output_type -> reparto.v1.RetryTaskResponse
+	52,  // 171: reparto.v1.TaskService.RepairTask:output_type -> reparto.v1.RepairTaskResponse
+	56,  // 172: reparto.v1.TaskService.RescheduleTask:output_type -> reparto.v1.RescheduleTaskResponse
+	60,  // 173: reparto.v1.TaskService.DeleteTask:output_type -> reparto.v1.DeleteTaskResponse
+	62,  // 174: reparto.v1.TaskService.CancelTasks:output_type -> reparto.v1.CancelTasksResponse
+	64,  // 175: reparto.v1.TaskService.RetryTasks:output_type -> reparto.v1.RetryTasksResponse
+	58,  // 176: reparto.v1.TaskService.RescheduleTasks:output_type -> reparto.v1.RescheduleTasksResponse
+	66,  // 177: reparto.v1.TaskService.DeleteTasks:output_type -> reparto.v1.DeleteTasksResponse
+	68,  // 178: reparto.v1.TaskService.ListFailureReasons:output_type -> reparto.v1.ListFailureReasonsResponse
+	71,  // 179: reparto.v1.TaskService.ExplainTask:output_type -> reparto.v1.ExplainTaskResponse
+	73,  // 180: reparto.v1.TaskService.RunTask:output_type -> reparto.v1.RunTaskResponse
+	75,  // 181: reparto.v1.TaskService.WatchTasks:output_type -> reparto.v1.WatchTasksResponse
+	79,  // 182: reparto.v1.TaskService.ReadOutput:output_type -> reparto.v1.ReadOutputResponse
+	159, // [159:183] is the sub-list for method output_type
+	135, // [135:159] is the sub-list for method input_type
+	135, // [135:135] is the sub-list for extension type_name
+	135, // [135:135] is the sub-list for extension extendee
+	0,   // [0:135] is the sub-list for field type_name
 }
 
 func init() { file_reparto_v1_task_proto_init() }

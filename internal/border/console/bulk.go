@@ -34,33 +34,15 @@ type bulkData struct {
 }
 
 // asOf returns the filter without the tasks that have come to match it after a time.
-func (f *filter) asOf(counted time.Time, do string) (*filter, error) {
-	if !f.Any() { // the balancer must refuse it
-		return f, nil
-	}
+func (f *filter) asOf(counted time.Time) *filter {
 	pinned := *f
-	bounds := []*string{&pinned.To}
-	if do != "cancel" || f.State != "" || f.Worker != "" { // or a task that has started since still belongs to it
-		bounds = append(bounds, &pinned.ChangedBefore)
-	}
-	for _, bound := range bounds {
-		given, err := parseTime(*bound)
-		if err != nil {
-			return nil, err
-		}
-		if given == nil || given.AsTime().After(counted) {
-			*bound = counted.UTC().Format(time.RFC3339Nano)
-		}
-	}
-	return &pinned, nil
+	pinned.countedAt = counted
+	return &pinned
 }
 
 func (p *page) dryRun() (any, error) {
 	f, do := p.filter(), p.r.FormValue("do")
-	pinned, err := f.asOf(p.now(), do)
-	if err != nil {
-		return nil, err
-	}
+	pinned := f.asOf(p.now())
 	n, rest, err := p.api.bulk(do, pinned, true)
 	if err != nil {
 		return nil, err
@@ -195,15 +177,17 @@ func (a *action) counted(f *filter, do string) (*filter, error) {
 	if counted == nil { // a program has sent the form
 		return f, nil
 	}
-	pinned, err := f.asOf(counted.AsTime(), do)
-	if err != nil {
-		return nil, err
-	}
+	pinned := f.asOf(counted.AsTime())
 	shown, isExact := a.shownCount("shown")
 	if !isExact {
 		return pinned, nil
 	}
-	n, _, err := a.api.bulk(do, pinned, true)
+	recount := pinned
+	if do == "retry" && f.ChangedBefore == "" { // pinned would leave a new dependent cancelled, so let the operator decide
+		recount = new(*f)
+		recount.ChangedBefore = counted.AsTime().Format(time.RFC3339Nano)
+	}
+	n, _, err := a.api.bulk(do, recount, true)
 	if err == nil && n.total() > shown {
 		err = errOutdated
 	}

@@ -16,6 +16,7 @@ import (
 
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/text/parse"
+	"reparto/internal/wire/convert"
 )
 
 // filter has the fields of the form above the list of tasks. It is the query of the page's
@@ -25,6 +26,8 @@ type filter struct {
 	From, To, ChangedBefore                                              string
 	ErrorMessage, After, Waiting, Manual                                 string
 	Parent, NoParent, Children                                           string
+	// countedAt is the time of the dry run that a change confirms. It is no field of the form.
+	countedAt time.Time
 }
 
 // parameters are the names of the filter's fields in forms and addresses, and in words.
@@ -84,7 +87,7 @@ func (rq request) checkQuery() error {
 }
 
 // Any reports whether the filter selects by anything.
-func (f *filter) Any() bool { return *f != filter{Children: f.Children} }
+func (f *filter) Any() bool { return *f != filter{Children: f.Children, countedAt: f.countedAt} }
 
 // listed returns the filter of what the list of tasks shows: children only if f asks for them.
 func (f *filter) listed() *filter {
@@ -169,6 +172,7 @@ func (f *filter) wire() (to *pb.TaskFilter, err error) {
 		ErrorMessage: f.ErrorMessage, After: f.After,
 		NoParent: f.NoParent != "", Waiting: f.Waiting != "", Manual: f.Manual != "",
 	}
+	to.CountedAt = convert.Timestamp(f.countedAt)
 	flags := []named{{"no_parent", f.NoParent}, {"children", f.Children}, {"waiting", f.Waiting}, {"manual", f.Manual}}
 	for _, flag := range flags {
 		if flag.Value != "" && flag.Value != "true" {

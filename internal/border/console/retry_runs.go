@@ -11,6 +11,7 @@ import (
 
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/api/survey"
+	"reparto/internal/wire/convert"
 )
 
 // Limits of the search for the runs of children.
@@ -56,7 +57,7 @@ func (cl *clients) failedRuns(f *filter) (found failedRuns, err error) {
 		}
 		id := root.GetTaskId()
 		if _, asked := retryable[id]; !asked && root != nil && !isSelected[id] {
-			if retryable[id] = cl.mayRetryInBulk(root); retryable[id] {
+			if retryable[id] = cl.mayRetryInBulk(root, f.countedAt); retryable[id] {
 				found.roots = append(found.roots, root)
 			}
 		}
@@ -134,10 +135,11 @@ func (cl *clients) failedRoot(t *pb.Task, parents map[string]*pb.Task) (*pb.Task
 
 // mayRetryInBulk asks whether RetryTasks would take a task. Unlike RetryTask, that leaves out what would
 // overtake or replace newer tasks.
-func (cl *clients) mayRetryInBulk(t *pb.Task) bool {
+func (cl *clients) mayRetryInBulk(t *pb.Task, countedAt time.Time) bool {
 	only := &pb.TaskFilter{
 		IdPrefix: t.GetTaskId(), Function: t.GetFunction(), State: t.GetState(), NoParent: t.GetParentId() == "",
 		EnqueuedFrom: t.GetEnqueueTime(), EnqueuedBefore: timestamppb.New(t.GetEnqueueTime().AsTime().Add(time.Microsecond)),
+		CountedAt: convert.Timestamp(countedAt),
 	}
 	resp, err := cl.tasks.RetryTasks(cl.r.Context(), &pb.RetryTasksRequest{Filter: only, DryRun: true})
 	return err == nil && resp.GetMatched() > 0 && resp.GetOrdered() == 0

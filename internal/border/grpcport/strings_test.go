@@ -199,6 +199,9 @@ func (b *border) addLimits() {
 	unary(b, "SetFunctionLimits", func(r *pb.SetFunctionLimitsRequest) (*pb.SetFunctionLimitsResponse, error) {
 		return h.admin.SetFunctionLimits(h.ctx, r)
 	}, func() *pb.SetFunctionLimitsRequest { return &pb.SetFunctionLimitsRequest{Function: "f"} })
+	unary(b, "UpdateFunctionLimits", func(r *pb.UpdateFunctionLimitsRequest) (*pb.UpdateFunctionLimitsResponse, error) {
+		return h.admin.UpdateFunctionLimits(h.ctx, r)
+	}, func() *pb.UpdateFunctionLimitsRequest { return &pb.UpdateFunctionLimitsRequest{Function: "f"} })
 	unary(b, "GetFunctionLimits", func(r *pb.GetFunctionLimitsRequest) (*pb.GetFunctionLimitsResponse, error) {
 		return h.admin.GetFunctionLimits(h.ctx, r)
 	}, func() *pb.GetFunctionLimitsRequest { return &pb.GetFunctionLimitsRequest{} })

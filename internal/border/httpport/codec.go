@@ -77,8 +77,8 @@ func decodeJSON(data []byte, req proto.Message) error {
 	if err := protojson.Unmarshal(data, req); err != nil {
 		return badJSON(err, req)
 	}
-	if bulk, isBulk := req.(bulkRequest); isBulk {
-		return refuseEmptyCondition(data, bulk)
+	if filtered, hasFilter := req.(filterRequest); hasFilter {
+		return refuseEmptyCondition(data, filtered)
 	}
 	return nil
 }

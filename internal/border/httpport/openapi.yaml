@@ -97,6 +97,7 @@ paths:
         - {name: enqueued_from, in: query, schema: {type: string, format: date-time}, description: "Enqueued at this time or later."}
         - {name: enqueued_before, in: query, schema: {type: string, format: date-time}, description: "Enqueued before this time."}
         - {name: changed_before, in: query, schema: {type: string, format: date-time}, description: "In its present state since before this time."}
+        - {name: counted_at, in: query, schema: {type: string, format: date-time}, description: "Only the tasks that a dry run at this time has counted."}
         - {name: metadata, in: query, schema: {type: array, items: {type: string}}, description: "KEY=VALUE among the metadata."}
         - {name: order, in: query, schema: {type: string, enum: [id, enqueued, finished], default: id}, description: "The highest or latest comes first. finished lists only finished tasks."}
         - {name: previews, in: query, schema: {type: boolean}, description: "Include payload_preview."}

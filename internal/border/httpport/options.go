@@ -121,6 +121,9 @@ var listParameters = []option[pb.ListTasksRequest]{
 	{"changed_before", func(l *pb.ListTasksRequest, v string) error {
 		return taskheader.SetTime(&l.Filter.ChangedBefore, withPlus(v))
 	}},
+	{"counted_at", func(l *pb.ListTasksRequest, v string) error {
+		return taskheader.SetTime(&l.Filter.CountedAt, withPlus(v))
+	}},
 	{"order", func(l *pb.ListTasksRequest, v string) error { return setOrder(&l.Order, v) }},
 	{"previews", func(l *pb.ListTasksRequest, v string) (err error) { l.Previews, err = parse.Bool(v); return err }},
 	{"page_size", func(l *pb.ListTasksRequest, v string) error { return taskheader.SetInt(&l.PageSize, v) }},
@@ -146,6 +149,9 @@ func setTrue(condition *bool, value string) (err error) {
 // listOf returns the request for a list of tasks.
 func listOf(r *http.Request) (*pb.ListTasksRequest, error) {
 	query, req := r.URL.Query(), &pb.ListTasksRequest{Filter: &pb.TaskFilter{Metadata: map[string]string{}}}
+	if slices.Contains(query["key"], "") {
+		return nil, badParameter("key", emptyKey)
+	}
 	for _, o := range listParameters {
 		if _, err := o.apply(req, query[o.name]); err != nil && (o.name == "state" || o.name == "page_size") {
 			return nil, api.Invalid(o.name, err.Error()) // these have reasons of their own

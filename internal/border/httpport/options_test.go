@@ -99,13 +99,20 @@ func TestFunctions_DelayAndAttempts_TakeEffect(t *testing.T) {
 func TestList_EachFilter_Selects(t *testing.T) {
 	p := open(t, api.Options{}, Options{})
 	p.do("POST", "/v1/functions/sum", "one", "Prefer: wait=60", "Idempotency-Key: order-1", "Reparto-Meta-Room: a=b")
-	tried := []string{}
+	tried := []string{"key"}
+	if got := p.do("GET", "/v1/tasks?key=k", ""); got.code != 200 || strings.Contains(got.body, "order-1") {
+		t.Errorf("key=k: %d %s", got.code, got.body)
+	}
+	if got := p.do("GET", "/v1/tasks?key=", ""); got.code != 400 {
+		t.Errorf("an empty key: %d %s", got.code, got.body)
+	}
 	for _, c := range [][3]string{
 		{"state", "FAILED", "queued"}, {"function", "sum", "echo"}, {"owner", "", "shop"}, {"worker_id", "w1", "w2"}, {"reason", "NOT_A_NUMBER", "X"},
 		{"id_prefix", "order", "x"}, {"enqueued_from", "2020-01-01T00:00:00+01:00", "2200-01-01"}, {"enqueued_before", "2200-01-01+00:00Z", "2020-01-01"},
-		{"metadata", "room=a=b", "room=c"}, {"waiting", "", "true"}, {"key", "", "k"}, {"error_type", "-", "KeyError"}, {"after", "", "x"},
+		{"metadata", "room=a=b", "room=c"}, {"waiting", "", "true"}, {"error_type", "-", "KeyError"}, {"after", "", "x"},
 		{"manual", "", "true"}, {"parent", "", "x"}, {"parent_id", "", "x"}, {"no_parent", "true", "true&manual=true"},
 		{"changed_before", "2200-01-01T00:00:00+01:00", "2020-01-01"}, {"error_message", "numbers", "NUMBERS"},
+		{"counted_at", "2200-01-01T00:00:00+01:00", "2020-01-01"},
 	} {
 		tried = append(tried, c[0])
 		for i, value := range c[1:] {

@@ -52,18 +52,20 @@ func bodiless(handle routeHandler) routeHandler {
 	}
 }
 
-// bulkRequest changes all tasks that its filter selects.
-type bulkRequest interface {
+// filterRequest lists or changes the tasks that its filter selects.
+type filterRequest interface {
 	GetFilter() *pb.TaskFilter
-	GetDryRun() bool
 }
+
+const emptyKey = "is empty, and would list the tasks of all keys; give a value, or remove it"
 
 // oldestConditions are fields that every version of TaskFilter has. A filter that names them all comes from an
 // encoder that writes unset fields too.
 var oldestConditions = []protoreflect.Name{"state", "function", "owner", "worker_id", "reason", "id_prefix"}
 
-// refuseEmptyCondition refuses a condition that is in the JSON of req, and that decoding has turned into none.
-func refuseEmptyCondition(data []byte, req bulkRequest) error {
+// refuseEmptyCondition refuses a condition that is in the JSON of req, and that decoding has turned into none. In a
+// request that changes nothing, it refuses only an empty key.
+func refuseEmptyCondition(data []byte, req filterRequest) error {
 	var written struct {
 		Filter map[string]json.RawMessage `json:"filter"`
 	}
@@ -86,6 +88,12 @@ func refuseEmptyCondition(data []byte, req bulkRequest) error {
 		}
 	}
 	if empty == "" || oldest == len(oldestConditions) {
+		return nil
+	}
+	if _, changes := req.(interface{ GetDryRun() bool }); !changes {
+		if string(written.Filter["key"]) == `""` {
+			return api.Invalid("filter", "key "+emptyKey)
+		}
 		return nil
 	}
 	problem := fmt.Sprintf("has %s: %.40s, which would leave out no task", empty, written.Filter[empty])

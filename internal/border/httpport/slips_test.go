@@ -49,6 +49,11 @@ func TestSlips_ThatWouldWidenAChange_AreRefusedByName(t *testing.T) {
 	withUnsetFields := protojson.MarshalOptions{EmitUnpopulated: true}.Format(
 		&pb.CancelTasksRequest{Filter: &pb.TaskFilter{Function: "f"}, DryRun: true})
 	answers(http.StatusOK, `"1"`, service+"CancelTasks", withUnsetFields, asJSON)
-	answers(http.StatusOK, "SCHEDULED", service+"ListTasks?dry_run=1", `{"filter":{"key":""}}`, asJSON)
+	answers(http.StatusOK, "SCHEDULED", service+"ListTasks?dry_run=1", `{"filter":{"owner":"","key":null}}`, asJSON)
+	unsetFields := protojson.MarshalOptions{EmitUnpopulated: true}.Format(&pb.ListTasksRequest{Filter: &pb.TaskFilter{}})
+	for _, method := range []string{"ListTasks", "ListFailureReasons"} {
+		answers(400, "key is empty", service+method, `{"filter":{"key":""}}`, asJSON)
+	}
+	answers(http.StatusOK, "SCHEDULED", service+"ListTasks", unsetFields, asJSON)
 	answers(http.StatusOK, "CANCELLED", "/v1/tasks/a/cancel?dry_run=no", `{"dry_run":false,"note":"a, dry_run"}`)
 }

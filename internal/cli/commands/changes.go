@@ -40,11 +40,11 @@ func newWatch() *cobra.Command {
 			return err
 		}
 		if len(args) > 0 && len(ids) == 0 {
-			return nil // standard input names no task, and Watch would take that for all tasks
+			return nil // standard input names no task
 		}
 		failed := false
 		err = c.with(cmd, func(ctx context.Context) error {
-			failed, err = c.watchTasks(ctx, client.Watched{IDs: ids, After: after})
+			failed, err = c.watchTasks(ctx, client.Watched{IDs: ids, All: len(args) == 0, After: after})
 			return err
 		})
 		if err == nil && failed && len(ids) > 0 {

@@ -9,24 +9,6 @@ import (
 	"reparto/internal/wire/failover"
 )
 
-// counted returns the filter without the tasks that have come to match it after --counted-at.
-func (f *filterFlags) counted(cancels bool) client.Filter {
-	to, at := f.filter(), time.Time(f.countedAt)
-	if at.IsZero() {
-		return to
-	}
-	bounds := []*time.Time{&to.Before}
-	if !cancels || to.State != "" || to.WorkerID != "" { // or a task that has started since still belongs to it
-		bounds = append(bounds, &to.ChangedBefore)
-	}
-	for _, bound := range bounds {
-		if bound.IsZero() || bound.After(at) {
-			*bound = at
-		}
-	}
-	return to
-}
-
 // timeOfCount returns the time at which a dry run begins, by the clock that the times of tasks come from. It returns
 // the zero time for a change, and for flags that have one.
 func (c *caller) timeOfCount(ctx context.Context, f *filterFlags, o client.BulkOptions) (time.Time, error) {

@@ -65,14 +65,18 @@ func (f *filterFlags) addTo(cmd *cobra.Command, balancer *cli.Peer, states ...cl
 	_ = cmd.RegisterFlagCompletionFunc("worker", complete(balancer, workerIDs))
 }
 
-func (f *filterFlags) filter() client.Filter {
+// filter returns the filter of the flags. Ages count back from now.
+func (f *filterFlags) filter(now time.Time) client.Filter {
 	to := client.Filter{
-		State: client.State(strings.ToUpper(f.state.Value)), Function: f.function, Key: f.key, Owner: f.owner, WorkerID: f.worker, Reason: f.reason,
-		IDPrefix: f.prefix, Metadata: f.metadata, Waiting: f.waiting, ErrorType: f.errorType, After: f.after,
-		ParentID: f.parent, NoParent: f.noParent, Manual: f.manual, ChangedBefore: time.Time(f.changedBefore),
-		ErrorMessage: f.errorMessage,
+		State: client.State(strings.ToUpper(f.state.Value)), Function: f.function, WorkerID: f.worker, Reason: f.reason,
+		Key: unlessEmpty(f.key), Owner: unlessEmpty(f.owner), IDPrefix: unlessEmpty(f.prefix),
+		ParentID: unlessEmpty(f.parent), Waiting: f.waiting, ErrorType: f.errorType, After: f.after,
+		NoParent: f.noParent, Manual: f.manual, ErrorMessage: f.errorMessage,
+		ChangedBefore: time.Time(f.changedBefore), CountedAt: time.Time(f.countedAt),
 	}
-	now := cmp.Or(time.Time(f.countedAt), time.Now())
+	if len(f.metadata) > 0 {
+		to.Metadata = f.metadata
+	}
 	if f.newer > 0 {
 		to.From = now.Add(-f.newer)
 	}
@@ -80,6 +84,13 @@ func (f *filterFlags) filter() client.Filter {
 		to.Before = now.Add(-f.older)
 	}
 	return to
+}
+
+func unlessEmpty(text string) *string {
+	if text == "" {
+		return nil
+	}
+	return &text
 }
 
 // check refuses the values that would select all tasks, although they seem to leave some out.
@@ -91,6 +102,9 @@ func (f *filterFlags) check(flags *pflag.FlagSet) error {
 		if flags.Changed(name) && flags.Lookup(name).Value.String() == "false" {
 			return cli.Usagef("--%s=false can't leave out any tasks: remove it", name)
 		}
+	}
+	if flags.Changed("key") && f.key == "" {
+		return cli.Usagef("--key is empty, and would select all tasks: give a value, or remove it")
 	}
 	if flags.Changed("after") && f.after == "" {
 		return cli.Usagef("--after is empty: give the id of a task, or remove it")
@@ -196,12 +210,15 @@ func withAll(cmd *cobra.Command, c *caller, done string, change func(*client.Cli
 			cmd.PrintErrln("REPARTO_METADATA is for new tasks and selects none; --metadata does")
 		}
 		return c.with(cmd, func(ctx context.Context) error {
-			filter := f.counted(cmd.Name() == "cancel")
 			counted, err := c.timeOfCount(ctx, &f, o)
 			if err != nil {
 				return err
 			}
-			r, err := change(c.client, ctx, filter, o)
+			now := cmp.Or(time.Time(f.countedAt), counted, time.Now())
+			r, err := change(c.client, ctx, f.filter(now), o)
+			if !counted.IsZero() { // --counted-at must give the ages the same origin as in this dry run
+				r.CountedAt = counted
+			}
 			if err == nil && r.Matched > 0 && !counted.IsZero() {
 				defer c.noteCounted(counted)
 			}

@@ -78,6 +78,23 @@ func TestFilter_CountedAt_AgesCountBackFromIt(t *testing.T) {
 	b.want(t, cli.OK, `1 task cancelled\n`, "cancel", "--all", "--older-than=1h", inADay)
 }
 
+func TestCancelAll_CountedAt_LeavesATaskThatWasRetriedSince(t *testing.T) {
+	b := startBalancer(t, nil)
+	b.want(t, cli.OK, `.*`, "enqueue", "--id=counted", "f", "1")
+	b.want(t, cli.OK, `.*`, "enqueue", "--id=retried", "f", "1")
+	b.want(t, cli.OK, `.*`, "cancel", "retried")
+	at := "--counted-at=" + time.Now().Format(time.RFC3339Nano)
+	b.want(t, cli.OK, `.*`, "retry", "retried")
+	b.want(t, cli.OK, `1 task cancelled\n`, "cancel", "--all", "--function=f", at)
+	b.want(t, cli.OK, `ID [^\n]*\nretried [^\n]*\n`, "list", "--state=queued")
+}
+
+func TestFilter_EmptyKey_IsRefusedInChangesAndListings(t *testing.T) {
+	b := startBalancer(t, nil)
+	b.want(t, cli.Usage, `.*--key is empty.*`, "list", "--key", "")
+	b.want(t, cli.Usage, `.*--key is empty.*`, "cancel", "--all", "--function=f", "--key", "")
+}
+
 func TestCancelAll_CountedAt_TakesCountedTasksInAnyStateAndNoNewOnes(t *testing.T) {
 	b := startBalancer(t, nil)
 	b.want(t, cli.OK, `.*`, "enqueue", "--id=counted", "--delay=1h", "f", "1")

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -11,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"reparto/client/admin"
+	pb "reparto/gen/reparto/v1"
 	"reparto/internal/api/limitform"
 	"reparto/internal/cli"
 	"reparto/internal/cli/display"
@@ -112,11 +114,7 @@ func (f *limitsFlags) run(ctx context.Context, function string) error {
 		if err := cmp.Or(f.apply(&l), l.Check()); err != nil {
 			return cli.Exit(cli.Usage, err)
 		}
-		request := limitsToSDK(&l)
-		if f.given["scope"] != "" && l.Scope == task.ScopeBalancer {
-			request.Scope = admin.ScopeBalancer
-		}
-		if err := f.admin.SetFunctionLimits(ctx, function, request); err != nil {
+		if err := f.store(ctx, function, &l); err != nil {
 			return err
 		}
 		f.noteUnshared(ctx)
@@ -135,6 +133,29 @@ func (f *limitsFlags) run(ctx context.Context, function string) error {
 	if inFile {
 		f.notef("These limits come from the balancer's file of --functions.")
 	}
+	return nil
+}
+
+// store sends those limits in l that the flags name, and changes l to all limits that the function then has.
+func (f *limitsFlags) store(ctx context.Context, function string, l *task.FunctionLimits) error {
+	atEachBalancer := f.given["scope"] != "" && l.Scope == task.ScopeBalancer
+	if f.clear {
+		all := limitsToSDK(l)
+		all.Replace = true
+		if atEachBalancer {
+			all.Scope = admin.ScopeBalancer
+		}
+		return f.admin.SetFunctionLimits(ctx, function, all)
+	}
+	req := limitform.ToUpdate(function, l, slices.Sorted(maps.Keys(f.given)))
+	if atEachBalancer {
+		req.Limits.Scope = pb.Scope_SCOPE_BALANCER
+	}
+	resp := &pb.UpdateFunctionLimitsResponse{}
+	if err := f.client.Invoke(ctx, pb.AdminService_UpdateFunctionLimits_FullMethodName, req, resp); err != nil {
+		return err
+	}
+	*l = limitform.FromWire(resp.GetLimits())
 	return nil
 }
 

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"time"
 
 	"github.com/spf13/cobra"
 	"google.golang.org/grpc/codes"
@@ -54,7 +55,7 @@ func newList() *cobra.Command {
 		if err := f.check(cmd.Flags()); err != nil {
 			return err
 		}
-		return c.withView(cmd, func(ctx context.Context) error { return c.list(ctx, c.newSearch(how, f.filter())) })
+		return c.withView(cmd, func(ctx context.Context) error { return c.list(ctx, c.newSearch(how, f.filter(time.Now()))) })
 	}
 	return cmd
 }

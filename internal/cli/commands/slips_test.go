@@ -37,7 +37,7 @@ func TestAll_FilterThatWouldBeDropped_IsRefusedByName(t *testing.T) {
 		"--newer-than=1h", "--newer-than=60m", "--older-than=0", "--dry-run=false", "--dry-run")
 	t.Setenv("REPARTO_OWNER", "")
 	b.want(t, cli.Usage, `.*REPARTO_OWNER is empty.*`, "cancel", "--all", "--function=f")
-	b.want(t, cli.OK, `.*t +f .*SCHEDULED.*`, "list", "--key=a", "--key=")
+	b.want(t, cli.OK, `.*t +f .*SCHEDULED.*`, "list", "--owner=a", "--owner=")
 }
 
 func TestDryRun_ThatWouldBeIgnored_IsRefused(t *testing.T) {

@@ -177,6 +177,8 @@ func (s *State) revive(now time.Time, r *task.Record, seq uint64) Ref {
 		c.Deadline = clock.Later(c.Due, r.Durable.RunAt).Add(r.Durable.TTL)
 	}
 	c.Seq = seq
+	c.Durable = new(*r.Durable) // other tasks may share it
+	c.Durable.RetriedAt = c.Due.UnixNano()
 	if run := c.Run(); c.Durable.Run != nil {
 		run.Retried = run.Retried || c.HasSaves
 		run.Place = task.RunPlace{}

@@ -66,6 +66,10 @@ type Change struct {
 	// writes both or neither, also if it crashes. The verdict is Conflict if the setting has
 	// changed. The Write must have no other change of the task, except an earlier Forget.
 	Swap *Swap
+	// PairedSwap is a second setting of the same kind, for a Swap that stands alone. The store writes both settings or
+	// neither, and the verdict is Conflict if either has changed. Both bodies of PairedSwap may be empty. A shared
+	// store reports the change as Inbox.Settings, also to this balancer, whose caller may have stopped waiting.
+	PairedSwap *Swap
 }
 
 // Key identifies the subject of the change in messages: a task's ID, or a setting.

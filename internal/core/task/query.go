@@ -32,6 +32,8 @@ type Query struct {
 	EnqueuedFrom, EnqueuedBefore time.Time
 	// ChangedBefore selects tasks that have been in their state since before this time; see Record.Changed.
 	ChangedBefore time.Time
+	// CountedAt is the time of a dry run. It leaves out the tasks that have come to meet the other conditions since.
+	CountedAt time.Time
 	// After selects the dependents of a task. Stores and Matches ignore it; the dispatcher asks the index.
 	After string
 	// Waiting selects tasks that wait for dependencies, children or an answer.
@@ -75,6 +77,7 @@ func (q *Query) Matches(r *Record) bool {
 		(q.Visible == nil || q.Visible(r)) &&
 		strings.HasPrefix(r.ID, q.Prefix) &&
 		(q.ChangedBefore.IsZero() || r.Changed().Before(q.ChangedBefore)) &&
+		q.matchedWhenCounted(r) &&
 		(q.EnqueuedFrom.IsZero() || !r.Enqueued.Before(q.EnqueuedFrom)) &&
 		(q.EnqueuedBefore.IsZero() || r.Enqueued.Before(q.EnqueuedBefore))
 }

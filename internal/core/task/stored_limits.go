@@ -11,6 +11,9 @@ import (
 // The first setting has the function's name and the fields of that release. The second has the
 // later fields, under a name that no function can have, so the second release never replaces it. It
 // finds its body invalid, logs that as an error, and applies the first setting.
+//
+// The first setting also has a copy of the later fields, which no reader uses. So each change of the limits changes
+// the first body, and two concurrent swaps meet at that setting even if the second one does not exist.
 
 // LimitedFunction is the kind of the settings with the limits of functions. Body is JSON.
 const LimitedFunction SettingKind = 8
@@ -37,10 +40,9 @@ func (l *FunctionLimits) takeLater(from *FunctionLimits) {
 
 // Changes returns the changes that store the limits of a function, or that remove zero limits.
 func (l *FunctionLimits) Changes(function string) ([]Change, error) {
-	first, second := *l, laterLimits{Admit: laterAdmit}
-	first.takeLater(&FunctionLimits{})
+	second := laterLimits{Admit: laterAdmit}
 	second.Limits.takeLater(l)
-	firstBody, err := json.Marshal(first)
+	firstBody, err := json.Marshal(l)
 	if err != nil {
 		return nil, err
 	}
@@ -49,9 +51,38 @@ func (l *FunctionLimits) Changes(function string) ([]Change, error) {
 		return nil, err
 	}
 	return []Change{
-		{Setting: &Setting{Kind: LimitedFunction, Name: function, Body: firstBody}, Unset: first.IsZero()},
+		{Setting: &Setting{Kind: LimitedFunction, Name: function, Body: firstBody}, Unset: l.IsZero()},
 		{Setting: &Setting{Kind: LimitedFunction, Name: function + laterSuffix, Body: secondBody}, Unset: second.Limits.IsZero()},
 	}, nil
+}
+
+// LimitSettings selects the settings with the limits of a function.
+func LimitSettings(function string) SettingRange {
+	return SettingRange{Kind: LimitedFunction, Names: []string{function, function + laterSuffix}}
+}
+
+// Replacing returns the change that stores the limits of a function, unless its LimitSettings differ from stored.
+func (l *FunctionLimits) Replacing(function string, stored []Setting) (Change, error) {
+	changes, err := l.Changes(function)
+	if err != nil {
+		return Change{}, err
+	}
+	var swaps [2]Swap
+	for i, c := range changes {
+		swaps[i] = Swap{Kind: LimitedFunction, Name: c.Setting.Name}
+		for _, s := range stored {
+			if s.Name == c.Setting.Name {
+				swaps[i].From = s.Body
+			}
+		}
+		if !c.Unset {
+			swaps[i].To = c.Setting.Body
+		}
+	}
+	if len(swaps[0].From) == 0 { // a swap needs a body, so it creates the first setting also for zero limits
+		swaps[0].To = changes[0].Setting.Body
+	}
+	return Change{Swap: &swaps[0], PairedSwap: &swaps[1]}, nil
 }
 
 // StoredLimits returns the limits among all settings of a store, by function. invalid has the

@@ -29,7 +29,7 @@ func TestStoredLimits_InAnyOrder_AreThoseThatWereStored(t *testing.T) {
 	}{
 		{FunctionLimits{}, 0},
 		{FunctionLimits{MaxRunning: 3, Admit: AdmitInTime}, 1},
-		{FunctionLimits{KeyOrder: StrictOrder}, 1},
+		{FunctionLimits{KeyOrder: StrictOrder}, 2},
 		{FunctionLimits{MaxRunning: 3, Balance: ByKey, MaxWait: time.Second}, 2},
 		{FunctionLimits{Scope: ScopeCluster, OnLimit: KeepLatest}, 2},
 		{FunctionLimits{Rate: rate, KeyDebounce: time.Second, KeyMaxRunningFor: []KeyMaxRunning{{"a*", 0}}, KeyRateFor: []KeyRate{{"b", rate}}}, 2},
@@ -52,7 +52,7 @@ func TestChanges_LaterFields_AreNeitherIgnoredNorErasedByAnOlderBalancer(t *test
 	if err := json.Unmarshal(settings[1].Body, &read); err != nil || read.Check() == nil || CheckFunctionName(settings[1].Name) == nil {
 		t.Errorf("%s is a valid name, or %s are valid limits: %v", settings[1].Name, settings[1].Body, err)
 	}
-	if body := string(settings[0].Body); body != `{"max_running":3}` {
+	if body := string(settings[0].Body); body != `{"max_running":3,"key_order":1}` {
 		t.Errorf("the first setting is %s", body)
 	}
 	settings[0].Body = []byte(`{"max_running":4,"on_limit":2}`)

@@ -1,9 +1,10 @@
 package dispatch
 
 import (
-	"cmp"
 	"context"
 	"errors"
+
+	"golang.org/x/sync/semaphore"
 
 	"reparto/internal/core/balance"
 	"reparto/internal/core/task"
@@ -31,6 +32,8 @@ type limitSources struct {
 	file, stored map[string]task.FunctionLimits
 	lined        linedFunctions // by those in force
 	defaults     defaultsTable
+	// swapping is held while limitsChange.inStore runs. It is used without d.mu.
+	swapping *semaphore.Weighted
 }
 
 // applyLimits puts the limits of a function in force. The caller holds d.mu and must settle.
@@ -94,48 +97,21 @@ func (d *Dispatcher) FunctionLimits(name string) (l task.FunctionLimits, inFile 
 // It returns once the change is on disk. After a *StoreError or the end of ctx, the change may
 // be in force all the same; it is then written later.
 func (d *Dispatcher) SetFunctionLimits(ctx context.Context, name string, l task.FunctionLimits) error {
-	changes, err := l.Changes(name)
-	if err != nil {
-		return err
-	}
-	was, g, err := d.changeLimits(name, l, changes)
-	if g == nil {
-		return err
-	}
-	if err := g.await(ctx); err != nil {
-		return err
-	}
-	if err = cmp.Or(g.refusal(changes[0].Key()), g.refusal(changes[1].Key())); err != nil {
-		d.mu.Lock()
-		defer d.mu.Unlock()
-		if now := d.limits.stored[name]; now.Equal(&l) { // else a later call has replaced them
-			d.putLimits(name, was)
-		}
-	}
+	replace := func(task.FunctionLimits) (task.FunctionLimits, error) { return l, nil }
+	_, err := limitsChange{d, name, replace}.inMemory(ctx)
 	return err
 }
 
-// changeLimits applies the limits and returns the group that writes their changes; nil after an
-// error, or without a store.
-func (d *Dispatcher) changeLimits(name string, l task.FunctionLimits, changes []task.Change) (was task.FunctionLimits, g *group, err error) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if _, inFile := d.limits.file[name]; inFile {
-		return was, nil, ErrLimitsInFile
+// UpdateFunctionLimits is like SetFunctionLimits, but derives the new limits from the present ones, and returns them.
+// No other change comes between the two, at any balancer of the store.
+func (d *Dispatcher) UpdateFunctionLimits(
+	ctx context.Context, name string, update LimitsUpdate,
+) (task.FunctionLimits, error) {
+	change := limitsChange{d, name, update}
+	if d.shared() {
+		return change.inStore(ctx)
 	}
-	if d.health.err != nil {
-		return was, nil, &StoreError{d.health.err}
-	}
-	if was = d.limits.stored[name]; l.Lined() && !was.Lined() && d.state.Pager.HasCold(name) {
-		return was, nil, ErrColdBacklog
-	}
-	if d.putLimits(name, l); d.opt.Store == nil {
-		return was, nil, nil
-	}
-	for _, c := range changes {
-		g = d.committer.addSetting(c)
-	}
-	return was, g, nil
+	return change.inMemory(ctx)
 }
 
 // putLimits replaces the stored limits of a function in memory. The caller holds d.mu.

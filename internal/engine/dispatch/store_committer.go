@@ -28,7 +28,7 @@ type committer struct {
 	next           *group                  // the group for the next write; nil if there is none
 	writing        *group                  // the group that is being written
 	extra          []task.Change           // changes to write in addition to those of the state
-	settingChanges int                     // how many settings were changed here
+	settingChanges int                     // how often settings were changed here, or applied from the store
 	stopped        bool                    // no more writes
 	unrecorded     map[string]*task.Record // failed tasks, if the store can't record their failure
 	retrying       map[string][]*retryCall // calls of RetryTask in progress, by task ID

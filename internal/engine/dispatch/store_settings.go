@@ -91,7 +91,7 @@ func (d *Dispatcher) writeSettings(ctx context.Context) (changes int, err error)
 }
 
 // applySettings applies all settings of the store. It returns false if one was changed
-// here since they were read.
+// here since they were read, or if another call has applied settings that may be newer.
 func (d *Dispatcher) applySettings(settings []task.Setting, before int) bool {
 	paused := map[string]bool{}
 	for _, s := range settings {
@@ -104,6 +104,7 @@ func (d *Dispatcher) applySettings(settings []task.Setting, before int) bool {
 	if d.committer.settingChanges != before {
 		return false
 	}
+	d.committer.settingChanges++
 	d.applyStoredLimits(settings)
 	now := d.now()
 	restoreResumes(&d.state.Resumes, now, settings)
@@ -127,12 +128,16 @@ var ErrChanged = errors.New("the setting has changed")
 // *RefusedError if the store has not applied it. After a *StoreError or ctx's error, the swap
 // may still take effect.
 func (d *Dispatcher) SwapSetting(ctx context.Context, s *task.Swap) error {
+	return d.writeSwap(ctx, task.Change{Swap: s})
+}
+
+// writeSwap is SwapSetting for a change that has only swaps.
+func (d *Dispatcher) writeSwap(ctx context.Context, c task.Change) error {
 	d.mu.Lock()
 	if err := d.storeProblem(); err != nil {
 		d.mu.Unlock()
 		return err
 	}
-	c := task.Change{Swap: s}
 	d.committer.add(c)
 	g := d.committer.join()
 	d.mu.Unlock()

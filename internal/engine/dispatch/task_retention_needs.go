@@ -21,6 +21,18 @@ const (
 	needRecheck, maxKnownNeeds = time.Minute, 100_000
 )
 
+// Waiters returns, by the ID of each of the tasks, a dependent or the parent that accept accepts. A store without the
+// index knows of no dependents.
+func (d *Dispatcher) Waiters(
+	ctx context.Context, tasks []task.Record, accept func(*task.Record) bool,
+) (map[string]*task.Record, error) {
+	waiters, err := waits.Waiters(ctx, retained{d}, tasks, accept)
+	if errors.Is(err, task.ErrNoEdges) {
+		return waiters, nil
+	}
+	return waiters, err
+}
+
 // Needs returns, by ID, a task that needs each of the finished tasks that must not be deleted. Finished
 // dependents that ignore accepts don't count. A store without the index knows of no dependents.
 func (d *Dispatcher) Needs(ctx context.Context, tasks []task.Record, ignore func(*task.Record) bool) (map[string]*task.Record, error) {

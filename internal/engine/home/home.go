@@ -145,10 +145,27 @@ func (r *Router) SetFunctionLimits(ctx context.Context, name string, l task.Func
 	if err := r.Dispatcher.SetFunctionLimits(ctx, name, l); err != nil || !had && !l.ClusterWide() {
 		return err
 	}
+	r.spreadLimits(ctx)
+	return nil
+}
+
+// UpdateFunctionLimits is like the dispatcher's, and waits like SetFunctionLimits.
+func (r *Router) UpdateFunctionLimits(
+	ctx context.Context, name string, update dispatch.LimitsUpdate,
+) (task.FunctionLimits, error) {
+	_, had := r.Homes()[name]
+	l, err := r.Dispatcher.UpdateFunctionLimits(ctx, name, update)
+	if err == nil && (had || l.ClusterWide()) {
+		r.spreadLimits(ctx)
+	}
+	return l, err
+}
+
+// spreadLimits waits until the other balancers have read the limits, and gives the functions their homes.
+func (r *Router) spreadLimits(ctx context.Context) {
 	requests.AskOthers(ctx, r.box, request{Refresh: true}) // one that does not answer reads the settings when it can
 	r.Changed()
 	_ = r.tend(ctx) // Run tries again, and tasks wait for it
-	return nil
 }
 
 // refresh applies the stored limits and homes.

@@ -45,6 +45,7 @@ type wireDurable struct {
 	Unknown                           string
 	Unique                            string
 	UniqueUntilStart                  bool
+	RetriedAt                         int64
 }
 
 type wireBackoff struct {
@@ -142,8 +143,8 @@ func wireDurableOf(d *task.Durable) *wireDurable {
 	w := &wireDurable{
 		RunAt: d.RunAt, Delayed: d.Delayed, FixedDeadline: d.FixedDeadline, Submitted: d.Submitted, Manual: d.Manual,
 		TTL: d.TTL, DefaultTTL: d.DefaultTTL, Retention: d.Retention, FailedRetention: d.FailedRetention, Unknown: d.Unknown,
-		DefaultRetention: d.DefaultRetention,
-		Unique:           d.Unique, UniqueUntilStart: d.UniqueUntilStart,
+		DefaultRetention: d.DefaultRetention, RetriedAt: d.RetriedAt,
+		Unique: d.Unique, UniqueUntilStart: d.UniqueUntilStart,
 		Backoff: wireBackoff{Initial: d.Backoff.Initial, Maximum: d.Backoff.Maximum, Multiplier: d.Backoff.Multiplier, Jitter: d.Backoff.Jitter},
 	}
 	if c := d.OnFinish; c != nil {
@@ -172,8 +173,8 @@ func (w *wireDurable) durable() *task.Durable {
 	d := &task.Durable{
 		RunAt: w.RunAt, Delayed: w.Delayed, FixedDeadline: w.FixedDeadline, Submitted: w.Submitted, Manual: w.Manual,
 		TTL: w.TTL, DefaultTTL: w.DefaultTTL, Retention: w.Retention, FailedRetention: w.FailedRetention, Unknown: w.Unknown,
-		DefaultRetention: w.DefaultRetention,
-		Unique:           w.Unique, UniqueUntilStart: w.UniqueUntilStart,
+		DefaultRetention: w.DefaultRetention, RetriedAt: w.RetriedAt,
+		Unique: w.Unique, UniqueUntilStart: w.UniqueUntilStart,
 		Backoff: task.Backoff{Initial: w.Backoff.Initial, Maximum: w.Backoff.Maximum, Multiplier: w.Backoff.Multiplier, Jitter: w.Backoff.Jitter},
 	}
 	if c := w.OnFinish; c != nil {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"maps"
 	"slices"
 
 	"reparto/internal/core/task"
@@ -89,6 +90,43 @@ func Needs(ctx context.Context, from Index, tasks []task.Record, anyOwner bool, 
 			}
 		}
 		return err
+	})
+}
+
+// Waiters returns, by the ID of each of the tasks, a dependent or the parent that accept accepts.
+func Waiters(
+	ctx context.Context, from Index, tasks []task.Record, accept func(*task.Record) bool,
+) (map[string]*task.Record, error) {
+	var ids []string
+	children := map[string][]string{} // by the ID of their parent
+	for i := range tasks {
+		ids = append(ids, tasks[i].ID)
+		if p := tasks[i].Parent(); p != nil && !p.CleanUp {
+			children[p.ID] = append(children[p.ID], tasks[i].ID)
+		}
+	}
+	waiters := map[string]*task.Record{}
+	for parentIDs := range slices.Chunk(slices.Sorted(maps.Keys(children)), readStep) {
+		parents, err := from.Stored(ctx, parentIDs)
+		if err != nil {
+			return nil, err
+		}
+		for i := range parents {
+			if !accept(&parents[i]) {
+				continue
+			}
+			for _, id := range children[parents[i].ID] {
+				waiters[id] = &parents[i]
+			}
+		}
+	}
+	return waiters, eachDependent(ctx, from, ids, func(r *task.Record, edges []task.Edge) error {
+		if accept(r) {
+			for _, e := range edges {
+				waiters[e.Dependency] = r
+			}
+		}
+		return nil
 	})
 }
 

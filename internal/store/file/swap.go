@@ -12,7 +12,32 @@ var errSwap = &refusal{errors.New(task.SwapConflict.Reason), task.Conflict}
 
 // swap adds a change with a Swap. Its parts are in the same batch, which is atomic.
 func (w *writer) swap(c *task.Change) error {
-	key := appendSettingKey(nil, c.Swap.Kind, c.Swap.Name)
+	swaps := []*task.Swap{c.Swap}
+	if c.PairedSwap != nil {
+		swaps = append(swaps, c.PairedSwap)
+	}
+	for _, s := range swaps {
+		if err := w.checkSwap(s); err != nil {
+			return err
+		}
+	}
+	if rest := *c; changedID(c) != "" {
+		rest.Swap = nil
+		if err := w.change(&rest); err != nil {
+			return err
+		}
+	}
+	for _, s := range swaps {
+		if err := w.applySwap(s); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// checkSwap returns an error unless the setting has the body that s expects, and the new body fits.
+func (w *writer) checkSwap(s *task.Swap) error {
+	key := appendSettingKey(nil, s.Kind, s.Name)
 	body, known := w.swapped[string(key)]
 	if !known {
 		err := w.blocking(func() error {
@@ -23,25 +48,22 @@ func (w *writer) swap(c *task.Change) error {
 			return err
 		}
 	}
-	if !bytes.Equal(body, c.Swap.From) {
+	if !bytes.Equal(body, s.From) {
 		return errSwap
 	}
-	if err := w.checkSize("body", len(c.Swap.To)); err != nil {
-		return err
-	}
-	if rest := *c; changedID(c) != "" {
-		rest.Swap = nil
-		if err := w.change(&rest); err != nil {
-			return err
-		}
-	}
+	return w.checkSize("body", len(s.To))
+}
+
+func (w *writer) applySwap(s *task.Swap) error {
+	key := appendSettingKey(nil, s.Kind, s.Name)
 	if w.swapped == nil {
 		w.swapped = map[string][]byte{}
 	}
-	if w.swapped[string(key)] = c.Swap.To; len(c.Swap.To) == 0 {
+	w.swapped[string(key)] = s.To
+	if len(s.To) == 0 {
 		return w.b.delete(key)
 	}
-	return w.b.set(key, c.Swap.To)
+	return w.b.set(key, s.To)
 }
 
 // ReadSettings returns the settings of a range, ordered by name. It blocks for the disk.

@@ -22,6 +22,19 @@ func (s *Store) swap(w *task.Swap) {
 	s.settings[key] = task.Setting{Kind: w.Kind, Name: w.Name, Body: bytes.Clone(w.To)}
 }
 
+// swapPaired applies a task.Change.PairedSwap whose condition holds. The caller holds s.mu.
+func (s *Store) swapPaired(w *task.Swap) {
+	s.swap(w)
+	for _, each := range s.stores {
+		each.notify(func(i *inbox) { i.settingsChanged = true })
+	}
+}
+
+// conflicts reports whether a Swap, which may be nil, expects another body. The caller holds s.mu.
+func (s *Store) conflicts(w *task.Swap) bool {
+	return w != nil && !bytes.Equal(s.settings[settingKey{w.Kind, w.Name}].Body, w.From)
+}
+
 // announce reports a changed setting to the other Stores. The caller holds s.mu.
 func (s *Store) announce(change func(*inbox)) {
 	for _, other := range s.stores {

@@ -135,6 +135,7 @@ var Cases = []Case{
 	{"marks are read only by range", marks},
 	{"a swap needs the expected body", swaps},
 	{"a swap and its task are written together or not at all", swapsWithTasks},
+	{"a pair of swaps is written together or not at all", pairedSwaps},
 	{"one of two balancers wins a swap", contestedSwaps},
 	{"a write of nothing", nothing},
 	{"reads beside writes", concurrent},

@@ -137,3 +137,26 @@ func marks(t T, b Backend) {
 		}
 	}
 }
+
+func pairedSwaps(t T, b Backend) {
+	for _, step := range []struct {
+		firstFrom, firstTo, secondFrom, secondTo string
+		code                                     task.VerdictCode
+		stored                                   string
+	}{
+		{"", "1", "x", "y", task.Conflict, ""},
+		{"", "1", "", "", task.Stored, "a=1"},
+		{"", "2", "", "x", task.Conflict, "a=1"},
+		{"1", "2", "", "x", task.Stored, "a=2 b=x"},
+		{"1", "3", "x", "y", task.Conflict, "a=2 b=x"},
+		{"2", "3", "", "y", task.Conflict, "a=2 b=x"},
+		{"2", "2", "x", "y", task.Stored, "a=2 b=y"},
+		{"2", "", "x", "", task.Conflict, "a=2 b=y"},
+		{"2", "", "y", "", task.Stored, ""},
+	} {
+		c := swapOf("a", step.firstFrom, step.firstTo)
+		c.PairedSwap = swapOf("b", step.secondFrom, step.secondTo).Swap
+		wantCodes(t, b, []task.Change{c}, step.code)
+		wantRange(t, b, "", 10, step.stored)
+	}
+}

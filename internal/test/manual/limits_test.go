@@ -77,6 +77,8 @@ func checkConcurrency(e *example) {
 	e.work()
 	running(4)
 	e.call("limitTenants")
+	e.equal(e.limits("export").MaxRunning, 4)
+	noError(e.T, admin.New(e.client).UpdateFunctionLimits(e.ctx, "export", admin.LimitsUpdate{MaxRunning: new(0)}))
 	running(6)
 	e.enter("paid-*")
 	running(10) // all slots

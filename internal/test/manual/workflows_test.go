@@ -94,7 +94,7 @@ func checkChildren(e *example) {
 	parent := e.enqueue("upload", "4")
 	e.outcome(parent)
 	e.must(admin.New(e.client).Resume(e.ctx, "resize"))
-	e.equal(e.outcome(e.tasks(client.Filter{ParentID: parent})[0].ID), 40)
+	e.equal(e.outcome(e.tasks(client.Filter{ParentID: new(parent)})[0].ID), 40)
 
 	release := e.hold("post")
 	id := e.enqueue("share", "1")
@@ -118,7 +118,7 @@ func checkFirstChild(e *example) {
 	parent := e.enqueue("preview", "[1,2]")
 	e.equal(e.outcome(parent), 20)
 	var states []client.State
-	for _, child := range e.tasks(client.Filter{ParentID: parent}) {
+	for _, child := range e.tasks(client.Filter{ParentID: new(parent)}) {
 		_, _ = e.client.Wait(e.ctx, child.ID) // a cancelled child returns an error; its state is checked below
 		states = append(states, e.task(child.ID).State)
 	}
@@ -191,7 +191,7 @@ func checkCompensation(e *example) {
 	e.returns("charge", errDown)
 	id := e.finish(e.enqueue("buy", "9"), client.Failed).ID
 	e.returns("charge", true)
-	e.outcome(e.tasks(client.Filter{ParentID: id})[0].ID)
+	e.outcome(e.tasks(client.Filter{ParentID: new(id)})[0].ID)
 	_, _, err := e.client.RetryTaskWith(e.ctx, id, client.RetryOptions{From: "reserve"})
 	noError(e.T, err)
 	e.equal(e.outcome(id), "sold")

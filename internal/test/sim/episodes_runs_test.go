@@ -124,9 +124,9 @@ func TestCleanUp_HandlerOutlastsItsRun_WaitsForIt(t *testing.T) {
 	stubborn := script{Takes: time.Hour, Outlasts: outlasts}
 	cancel := func(x *episode) { x.must(x.caller.CancelTask(x.ctx, "run")) }
 	purge := func(x *episode) {
-		x.must(x.caller.CancelTasks(x.ctx, client.Filter{IDPrefix: "run"}, client.BulkOptions{}))
+		x.must(x.caller.CancelTasks(x.ctx, client.Filter{IDPrefix: new("run")}, client.BulkOptions{}))
 		time.Sleep(time.Second / 2)
-		x.must(x.caller.DeleteTasks(x.ctx, client.Filter{IDPrefix: "run"}, client.BulkOptions{}))
+		x.must(x.caller.DeleteTasks(x.ctx, client.Filter{IDPrefix: new("run")}, client.BulkOptions{}))
 	}
 	crash := func(x *episode) { cancel(x); time.Sleep(time.Second / 2); x.end(&x.home.process, true, 0) }
 	loseWorker := func(x *episode) { cancel(x); x.end(x.workers[0], true, time.Second) }

@@ -173,7 +173,7 @@ func hasOnlyItsLastLife(ctx context.Context, user *client.Client, id string) err
 	if err != nil {
 		return err
 	}
-	children, _, err := user.ListPage(ctx, client.Filter{ParentID: id}, client.PageOptions{Size: 1000})
+	children, _, err := user.ListPage(ctx, client.Filter{ParentID: new(id)}, client.PageOptions{Size: 1000})
 	open := slices.DeleteFunc(children, func(t client.TaskInfo) bool { return !t.Finished.IsZero() })
 	if info.BegunAgain != cartTurns/turnsInLife || len(info.Steps)+len(info.Signals) > 0 || len(open) != 2 {
 		return errors.Join(err, info.Err,

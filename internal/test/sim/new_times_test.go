@@ -40,7 +40,7 @@ func (w *world) giveNewTimes(ctx context.Context) {
 		})
 		limited, cancel := context.WithTimeout(w.ctx, callLimit)
 		call.span = h.during(func() {
-			to, batch := client.NewTime{Delay: call.delay}, client.Filter{IDPrefix: s.batch + "."}
+			to, batch := client.NewTime{Delay: call.delay}, client.Filter{IDPrefix: new(s.batch + ".")}
 			if call.bulk {
 				_, call.err = w.operator.RescheduleTasks(limited, batch, to, client.RescheduleOptions{RetriesOnly: true})
 			} else {

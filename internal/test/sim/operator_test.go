@@ -195,7 +195,7 @@ func (w *world) act(ctx context.Context, kind actionKind, d dice) {
 func (w *world) actOn(ctx context.Context, kind actionKind, s *story, d dice) {
 	h, c := w.history, w.operator
 	a := action{kind: kind, named: s, batch: s.batch}
-	filter := client.Filter{IDPrefix: s.batch + "."}
+	filter := client.Filter{IDPrefix: new(s.batch + ".")}
 	bulk := map[actionKind]func(context.Context, client.Filter, ...client.BulkOptions) (client.BulkResult, error){
 		cancelAll: c.CancelTasks, retryAll: c.RetryTasks, deleteAll: c.DeleteTasks,
 	}[kind]
@@ -292,15 +292,16 @@ func (w *world) drainWorker(ctx context.Context, d dice) {
 }
 
 func (w *world) changeLimit(ctx context.Context, d dice) {
-	limits, inUse := w.plan.Limits[limited]
+	_, inUse := w.plan.Limits[limited]
 	if !inUse {
 		return
 	}
 	h := w.history
-	limits.MaxRunning = 1 + d.IntN(4)
-	h.locked(func() { h.limits = append(h.limits, &limitChange{span{h.now(), never}, limits.MaxRunning}) })
+	maxRunning := 1 + d.IntN(4)
+	update := admin.LimitsUpdate{MaxRunning: &maxRunning}
+	h.locked(func() { h.limits = append(h.limits, &limitChange{span{h.now(), never}, maxRunning}) })
 	var err error
-	call := h.during(func() { err = admin.New(w.operator).SetFunctionLimits(ctx, limited, limits) })
+	call := h.during(func() { err = admin.New(w.operator).UpdateFunctionLimits(ctx, limited, update) })
 	h.locked(func() {
 		if err != nil || !h.calm(always, anyFault) {
 			return // a balancer may not have learned of it, or may get an earlier call later

@@ -188,6 +188,7 @@ func TestBadDay_CallersOnlyHangUp_TheLogAsksForTheirTimeout(t *testing.T) {
 }
 
 func (p *callPool) setLimits(l admin.FunctionLimits) {
+	l.Replace = true
 	p.check(admin.New(p.door.Client).SetFunctionLimits(p.Context(), "f", l))
 	time.Sleep(5 * time.Second) // the other balancer reads them
 }

@@ -29,7 +29,7 @@ func TestKeepLatest_TaskArrivesDuringABulkRetry_Wins(t *testing.T) {
 				older = append(older, id)
 				retried := make(chan error, 1)
 				go func() {
-					did, err := at.RetryTasks(s.Context(), client.Filter{IDPrefix: id}, client.BulkOptions{})
+					did, err := at.RetryTasks(s.Context(), client.Filter{IDPrefix: new(id)}, client.BulkOptions{})
 					if did.Changed+did.Ordered != 1 || did.Matched != did.Changed {
 						s.Errorf("%s: the retry reports %+v", request.Key, did)
 					}

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+import dataclasses
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import InitVar, dataclass, field
 from typing import Any, Literal, cast
 
 from . import _keywords
@@ -54,6 +55,7 @@ class Rate:
 class Limits:
     """The limits of a function, named like the flags of `reparto functions limits`.
 
+    A value names the limits that you pass to it, and one from `Client.get_limits` names all.
     0 and None mean no limit. A pattern is a key, or a prefix and `*`. `Client.get_limits` returns
     durations as `timedelta`.
 
@@ -93,9 +95,52 @@ class Limits:
     default_retention: Duration | None = None
     balance: Literal["round-robin", "least-busy", "by-key"] = "round-robin"
     max_wait: Duration | None = None
+    #: The arguments that the caller has passed. As an InitVar it survives `dataclasses.replace`,
+    #: which passes every field, and it is left out of comparisons and of `dataclasses.asdict`.
+    _passed: InitVar[frozenset[str]] = frozenset()
+
+    def __new__(cls, *args: Any, **given: Any) -> Limits:
+        limits = super().__new__(cls)
+        object.__setattr__(limits, "_passed", given.get("_passed", frozenset(given)))
+        return limits
+
+
+def update_request(function: str, limits: Limits) -> pb.UpdateFunctionLimitsRequest:
+    """Return the request that changes only the limits that the value names."""
+    converted = values(limits)
+    passed, defaults = vars(limits).get("_passed", ()), Limits()
+    named = [
+        each.name
+        for each in dataclasses.fields(Limits)
+        if each.name in passed or getattr(limits, each.name) != getattr(defaults, each.name)
+    ]
+    if _chooses_balancer(limits):
+        converted.scope = _SCOPE_BALANCER
+    return pb.UpdateFunctionLimitsRequest(function=function, limits=converted, remove=named)
+
+
+def set_request(function: str, limits: Limits) -> pb.UpdateFunctionLimitsRequest:
+    """Like `update_request`, but the balancer refuses it if the function has further limits."""
+    request = update_request(function, limits)
+    request.limits.scope = values(limits).scope
+    request.refuse_unnamed = True
+    return request
 
 
 def message(limits: Limits) -> pb.FunctionLimits:
+    """Convert limits that are to replace all others."""
+    converted = values(limits)
+    if converted.ByteSize():  # the function would keep these two if they were absent
+        converted.balance = converted.balance or _BALANCE_ROUND_ROBIN
+        converted.max_wait.SetInParent()
+    return converted
+
+
+def _chooses_balancer(limits: Limits) -> bool:
+    return limits.scope == "balancer" and not isinstance(limits.scope, _Unchosen)
+
+
+def values(limits: Limits) -> pb.FunctionLimits:
     """Raise TypeError or ValueError for a value of the wrong kind. The balancer checks ranges."""
     if not isinstance(limits, Limits):
         raise TypeError(f"invalid limits {quote(limits)}: give Limits(max_running=..., ...)")
@@ -105,8 +150,7 @@ def message(limits: Limits) -> pb.FunctionLimits:
         if (choice := getattr(limits, name)) not in choices:
             raise ValueError(f"invalid {name} {quote(choice)}: give one of {sorted({*choices})}")
         fields[name] = choices.index(choice)
-    is_chosen = not isinstance(limits.scope, _Unchosen)
-    if is_chosen and limits.scope == "balancer" and limits.on_limit == "keep-latest":
+    if _chooses_balancer(limits) and limits.on_limit == "keep-latest":
         fields["scope"] = _SCOPE_BALANCER
     converted = pb.FunctionLimits(
         rate=_rate(limits.rate), key_rate=_rate(limits.key_rate), **fields
@@ -117,9 +161,6 @@ def message(limits: Limits) -> pb.FunctionLimits:
         converted.key_rate_for.add(pattern=pattern, rate=_rate(rate))
     for pattern, weight in limits.key_weights.items():
         converted.key_weights.add(pattern=pattern, weight=weight)
-    if converted.ByteSize():  # the function would keep these two if they were absent
-        converted.balance = converted.balance or _BALANCE_ROUND_ROBIN
-        converted.max_wait.SetInParent()
     return converted
 
 
@@ -130,7 +171,7 @@ def limits_of(limits: pb.FunctionLimits) -> Limits:
         number = getattr(limits, name)
         # `message` refuses the value of a later balancer, so that it is not lost unnoticed.
         fields[name] = choices[number] if number < len(choices) else f"unknown ({number})"
-    if not limits.scope:
+    if limits.scope in (0, _SCOPE_BALANCER):
         fields["scope"] = _NO_SCOPE
     return Limits(
         rate=_rate_of(limits.rate),

@@ -1,6 +1,7 @@
 """A client sets and reads the limits of a function."""
 
 import dataclasses
+import pickle
 import re
 from datetime import timedelta
 
@@ -29,15 +30,56 @@ def test_limits_come_back_as_they_were_set(balancer):
     with Client.sync(balancer.address) as real, testing.FakeSyncClient() as fake:
         for client in real, fake:
             for limits in LIMITS:
-                client.set_limits("f", limits)
+                client.set_limits("f", limits, replace=True)
                 assert client.get_limits("f") == limits
+
+
+@pytest.fixture(params=["real", "fake"])
+def either(request):
+    if request.param == "fake":
+        client = testing.FakeSyncClient()
+    else:
+        client = Client.sync(request.getfixturevalue("balancer").address)
+    with client:
+        yield client
+
+
+def test_update_changes_only_what_it_names(either):
+    either.update_limits("f", Limits(key_order="strict", max_running=3))
+    either.update_limits("f", Limits(rate=RATE))
+    either.update_limits("f", dataclasses.replace(Limits(max_running=0), key_max_running=2))
+    either.update_limits("f", Limits())
+    assert either.get_limits("f") == Limits(key_order="strict", rate=RATE, key_max_running=2)
+    either.update_limits("f", Limits(key_order="none", rate=Rate(1, MINUTE)))
+    assert either.get_limits("f") == Limits(rate=Rate(1, MINUTE), key_max_running=2)
+
+
+def test_set_refuses_to_remove_what_it_does_not_name(either):
+    either.set_limits("f", Limits(key_order="strict"), replace=True)
+    for limits in Limits(), Limits(rate=RATE), dataclasses.replace(Limits(), rate=RATE):
+        with pytest.raises(NoVerdict, match="would remove key_order,") as raised:
+            either.set_limits("f", limits)
+        assert raised.value.reason == "LIMITS_NOT_NAMED"
+    assert either.get_limits("f") == Limits(key_order="strict")
+
+
+def test_set_takes_values_that_name_all_present_limits(either):
+    for most in 2, 2, 3:  # as at each start of an application
+        either.set_limits("f", Limits(max_running=most, rate=RATE))
+    either.set_limits("f", Limits(max_running=0, rate=RATE))
+    assert either.get_limits("f") == Limits(rate=RATE)
+    read = pickle.loads(pickle.dumps(either.get_limits("f")))
+    either.set_limits("f", dataclasses.replace(read, rate=None, key_order="strict"))
+    assert either.get_limits("f") == Limits(key_order="strict")
+    either.set_limits("f", read)
+    assert either.get_limits("f") == Limits(rate=RATE)
 
 
 async def test_limits_apply_or_are_refused(client):
     await client.set_limits("f", Limits(on_limit="keep-first"))
     assert await client.enqueue("f", key="k") == await client.enqueue("f", key="k")
     with pytest.raises(NoVerdict, match="the count of rate is 0"):
-        await client.set_limits("f", Limits(rate=Rate(0)))
+        await client.update_limits("f", Limits(rate=Rate(0, per="1s")))
     with pytest.raises(ValueError, match="invalid on_limit 'drop'"):
         await client.set_limits("f", Limits(on_limit="drop"))
     with pytest.raises(TypeError, match="invalid rate '50/s'"):

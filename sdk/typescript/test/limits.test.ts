@@ -28,11 +28,47 @@ describe.each(["grpc", "http", "fake"] as const)("%s", (kind) => {
     onTestFinished(() => c.close());
     const limits = new Limits(c);
     for (const set of SETS) {
-      await limits.set("f", set);
+      await limits.set("f", set, { replace: true });
       for (const wrong of [undefined, { concurrency: 1 }, { onLimit: "drop" }, { keyWeights: new Map() }])
         await expect(limits.set("f", wrong as FunctionLimits)).rejects.toThrow(TypeError);
       expect(await limits.get("f")).toEqual(set);
     }
+  });
+
+  async function open(): Promise<Limits> {
+    const c = kind === "fake" ? new FakeClient({ logger }) : client((await balancer())[kind], kind);
+    onTestFinished(() => c.close());
+    return new Limits(c);
+  }
+
+  test("update changes only what it names", async () => {
+    const limits = await open();
+    await limits.update("f", { keyOrder: "strict", maxRunning: 3 });
+    await limits.update("f", { rate, keyOrder: undefined });
+    await limits.update("f", { maxRunning: null, keyMaxRunning: 2 });
+    await limits.update("f", {});
+    expect(await limits.get("f")).toEqual({ keyOrder: "strict", rate, keyMaxRunning: 2 });
+    await limits.update("f", { keyOrder: "none", rate: { count: 1, per: 1000 } });
+    expect(await limits.get("f")).toEqual({ rate: { count: 1, per: 1000 }, keyMaxRunning: 2 });
+  });
+
+  test("set refuses to remove what it does not name", async () => {
+    const limits = await open();
+    await limits.set("f", { keyOrder: "strict" }, { replace: true });
+    for (const unnamed of [{}, { rate }, { rate, keyOrder: undefined }])
+      await expect(limits.set("f", unnamed)).rejects.toMatchObject({ reason: "LIMITS_NOT_NAMED" });
+    expect(await limits.get("f")).toEqual({ keyOrder: "strict" });
+  });
+
+  test("set takes values that name all present limits", async () => {
+    const limits = await open();
+    for (const maxRunning of [2, 2, 3]) await limits.set("f", { maxRunning, rate, keyRate: rate });
+    await limits.set("f", { maxRunning: 3, rate, keyRate: null });
+    const { maxRunning, ...others } = await limits.get("f");
+    await limits.set("f", others);
+    expect([maxRunning, await limits.get("f")]).toEqual([3, { rate }]);
+    await limits.set("f", { ...(await limits.get("f")), rate: undefined });
+    expect(await limits.get("f")).toEqual({});
   });
 });
 

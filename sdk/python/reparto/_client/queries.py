@@ -22,7 +22,7 @@ from . import output_items as _output_items
 from . import reports as _reports
 from .base import _Base
 from .filters import Order, TaskFilter
-from .info import TaskInfo, info_of, retried_info_of
+from .info import TaskInfo, info_of, retried_info_of, time_of
 from .output_items import OutputItem, OutputKind
 from .reports import BulkResult, Change, Explanation, FailureReasons
 from .transport import Pages, items_of, pages
@@ -330,8 +330,8 @@ class _Queries(_Base):
             limit: At most so many. Default: all.
             previews: Include the beginning of each payload.
             **filter: state, function, key, owner, worker_id, reason, error_type, error_message,
-                id_prefix, enqueued_from, enqueued_before, changed_before, metadata, waiting,
-                parent_id, no_parent, manual; see `TaskFilter`.
+                id_prefix, enqueued_from, enqueued_before, changed_before, counted_at, metadata,
+                waiting, parent_id, no_parent, manual; see `TaskFilter`.
         """
         return items_of(self._list_pages(order, limit, previews, filter))
 
@@ -357,8 +357,8 @@ class _Queries(_Base):
         """Cancel all tasks that match and have no outcome. After an error, repeat the call.
 
         Args:
-            dry_run: Only count them.
-            **filter: As in `list`; at least one condition.
+            dry_run: Only count them. See `BulkResult.counted_at`.
+            **filter: As in `list`; at least one condition, and none that is None.
         """
         conditions = _filters.to_change(filter, "dry_run")
         request = pb.CancelTasksRequest(filter=conditions, dry_run=dry_run)
@@ -426,7 +426,9 @@ class _Queries(_Base):
 
     async def _bulk(self, call: str, request: Any, response: type[Any]) -> BulkResult:
         matched = changed = ordered = needed = retried = left = first = refused = spared = 0
+        counted_at: datetime | None = None
         async for page in pages(self._transport, f"TaskService/{call}", request, response):
+            counted_at = counted_at or time_of(page.counted_at)
             matched, changed = matched + page.matched, changed + page.changed
             ordered += getattr(page, "ordered", 0)
             needed += getattr(page, "needed", 0)
@@ -435,4 +437,6 @@ class _Queries(_Base):
             if isinstance(page, pb.RetryTasksResponse):
                 retried, left = retried + page.dependents.retried, left + page.dependents.left
                 first += page.dependencies
-        return BulkResult(matched, changed, ordered, needed, retried, left, first, refused, spared)
+        return BulkResult(
+            matched, changed, ordered, needed, retried, left, first, refused, spared, counted_at
+        )

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 
 from ..v1 import task_pb2 as pb
@@ -42,6 +42,8 @@ class BulkResult:
             change.
         clean_ups: Clean-ups, with their children, that `cancel_tasks` or `delete_tasks` has left
             out. These calls remove one that has yet to do its work only if you give `function`.
+        counted_at: When a dry run began, by the balancer's clock. Pass it on as the condition
+            `counted_at` to change only the tasks that the dry run has counted.
     """
 
     matched: int = 0
@@ -53,6 +55,7 @@ class BulkResult:
     dependencies: int = 0
     refused: int = 0
     clean_ups: int = 0
+    counted_at: datetime | None = field(default=None, compare=False)
 
 
 @dataclass(frozen=True)

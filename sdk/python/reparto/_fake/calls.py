@@ -9,6 +9,7 @@ from .._client.info import State
 from .._errors import NoVerdict
 from ..v1 import task_pb2 as pb
 from . import clean_ups, signals
+from .conditions import changed_after_count, matches, time_of_count
 from .new_time import NewTime
 from .retry_plan import Plan
 from .rewind import check_rewind, ended_ancestors, rewind
@@ -147,11 +148,16 @@ class TaskService:
         return pb.CancelTasksResponse(**counts)
 
     def RetryTasks(self, request: pb.RetryTasksRequest) -> pb.RetryTasksResponse:
+        def was_counted(record: Record) -> bool:
+            needed = [record, *self._tasks.dependencies_of([record])]
+            return not any(changed_after_count(each, request.filter) for each in needed)
+
         selected = list(filter(_is_retryable, self._select(request.filter)))
         independent = (r for r in selected if not r.task.parent_id or r.task.detached)
-        matched = [record for record in independent if record.can_continue]
+        matched = [record for record in independent if record.can_continue and was_counted(record)]
         retried = matched + self._tasks.dependencies_of(matched)
         included = self._included(retried) if request.include_dependents else []
+        included = list(filter(was_counted, included))
         chosen = set(matched)
         response = pb.RetryTasksResponse(
             refused=len(selected) - len(matched),
@@ -169,6 +175,7 @@ class TaskService:
         def selects(record: Record) -> bool:
             is_retry = record.task.failed_attempts > 0 or record.task.step_backoff
             wanted = is_retry or not request.retries_only
+            wanted = wanted and not changed_after_count(record, request.filter)
             return wanted and record.task.state == pb.TASK_STATE_SCHEDULED
 
         def stays(record: Record) -> bool:
@@ -245,7 +252,7 @@ class TaskService:
         del self._tasks.stored[record.task.task_id]
 
     def _select(self, conditions: pb.TaskFilter) -> list[Record]:
-        found = [r for r in self._tasks.stored.values() if _matches(r, conditions)]
+        found = [r for r in self._tasks.stored.values() if matches(r, conditions)]
         return sorted(found, key=lambda record: record.task.task_id, reverse=True)
 
     def _remove(
@@ -259,14 +266,15 @@ class TaskService:
     def _bulk(
         self, request: Any, applies: Callable[[Record], bool], change: Callable[[Record], None]
     ) -> dict[str, Any]:
-        if not request.filter.ByteSize():
+        if all(field.name == "counted_at" for field, _ in request.filter.ListFields()):
             raise invalid("FILTER", "the filter is empty: give at least one condition")
         matched, changed = list(filter(applies, self._select(request.filter))), 0
         for record in () if request.dry_run else matched:
             if applies(record):  # the change of another task may have reached it
                 change(record)
                 changed += 1
-        return {"matched": len(matched), "changed": changed}
+        counted_at = time_of_count(request.filter) if request.dry_run else None
+        return {"matched": len(matched), "changed": changed, "counted_at": counted_at}
 
 
 def _running_step(record: Record) -> pb.StepTry | None:
@@ -277,44 +285,6 @@ def _running_step(record: Record) -> pb.StepTry | None:
 
 def _is_retryable(record: Record) -> bool:
     return record.task.state in RETRYABLE
-
-
-def _changed(record: Record) -> int:
-    """Return since when a task has been in its state, in nanoseconds."""
-    task = record.task
-    if task.state == pb.TASK_STATE_QUEUED:
-        return record.queued_at
-    times = [task.enqueue_time, task.finish_time]
-    for attempt in task.attempts[-1:]:
-        times += [attempt.start_time, attempt.end_time]
-    return max(int(each.ToNanoseconds()) for each in times)
-
-
-def _matches(record: Record, wanted: pb.TaskFilter) -> bool:
-    task = record.task
-    enqueued = task.enqueue_time.ToNanoseconds()
-    changed_before = wanted.changed_before.ToNanoseconds()
-    unanswered = task.manual and task.state == pb.TASK_STATE_SCHEDULED
-    return (
-        wanted.state in (0, task.state)
-        and wanted.function in ("", task.function)
-        and wanted.key in ("", task.key)
-        and wanted.owner in ("", task.owner)
-        and wanted.reason in ("", task.failure.reason)
-        and wanted.error_type in ("", task.failure.reason and (task.failure.error_type or "-"))
-        and wanted.error_message in task.failure.message
-        and wanted.worker_id in ("", *(attempt.worker_id for attempt in task.attempts[-1:]))
-        and task.task_id.startswith(wanted.id_prefix)
-        and enqueued >= wanted.enqueued_from.ToNanoseconds()
-        and enqueued < (wanted.enqueued_before.ToNanoseconds() or enqueued + 1)
-        and (not changed_before or _changed(record) < changed_before)
-        and dict(wanted.metadata).items() <= dict(task.metadata).items()
-        and (not wanted.after or wanted.after in task.after.task_ids)
-        and (task.waiting.open > 0 or unanswered or not wanted.waiting)
-        and wanted.parent_id in ("", task.parent_id)
-        and not (wanted.no_parent and task.parent_id)
-        and (task.manual or not wanted.manual)
-    )
 
 
 def _wrong_state(record: Record) -> NoVerdict:

@@ -101,3 +101,21 @@ class SetFunctionLimitsRequest(_message.Message):
     function: str
     limits: FunctionLimits
     def __init__(self, function: _Optional[str] = ..., limits: _Optional[_Union[FunctionLimits, _Mapping]] = ...) -> None: ...
+
+class UpdateFunctionLimitsRequest(_message.Message):
+    __slots__ = ["function", "limits", "refuse_unnamed", "remove"]
+    FUNCTION_FIELD_NUMBER: _ClassVar[int]
+    LIMITS_FIELD_NUMBER: _ClassVar[int]
+    REFUSE_UNNAMED_FIELD_NUMBER: _ClassVar[int]
+    REMOVE_FIELD_NUMBER: _ClassVar[int]
+    function: str
+    limits: FunctionLimits
+    refuse_unnamed: bool
+    remove: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, function: _Optional[str] = ..., limits: _Optional[_Union[FunctionLimits, _Mapping]] = ..., remove: _Optional[_Iterable[str]] = ..., refuse_unnamed: bool = ...) -> None: ...
+
+class UpdateFunctionLimitsResponse(_message.Message):
+    __slots__ = ["limits"]
+    LIMITS_FIELD_NUMBER: _ClassVar[int]
+    limits: FunctionLimits
+    def __init__(self, limits: _Optional[_Union[FunctionLimits, _Mapping]] = ...) -> None: ...

@@ -135,18 +135,20 @@ class CancelTasksRequest(_message.Message):
     def __init__(self, filter: _Optional[_Union[TaskFilter, _Mapping]] = ..., dry_run: bool = ..., page_token: _Optional[str] = ...) -> None: ...
 
 class CancelTasksResponse(_message.Message):
-    __slots__ = ["changed", "clean_ups", "matched", "next_page_token", "refused"]
+    __slots__ = ["changed", "clean_ups", "counted_at", "matched", "next_page_token", "refused"]
     CHANGED_FIELD_NUMBER: _ClassVar[int]
     CLEAN_UPS_FIELD_NUMBER: _ClassVar[int]
+    COUNTED_AT_FIELD_NUMBER: _ClassVar[int]
     MATCHED_FIELD_NUMBER: _ClassVar[int]
     NEXT_PAGE_TOKEN_FIELD_NUMBER: _ClassVar[int]
     REFUSED_FIELD_NUMBER: _ClassVar[int]
     changed: int
     clean_ups: int
+    counted_at: _timestamp_pb2.Timestamp
     matched: int
     next_page_token: str
     refused: int
-    def __init__(self, matched: _Optional[int] = ..., changed: _Optional[int] = ..., next_page_token: _Optional[str] = ..., clean_ups: _Optional[int] = ..., refused: _Optional[int] = ...) -> None: ...
+    def __init__(self, matched: _Optional[int] = ..., changed: _Optional[int] = ..., next_page_token: _Optional[str] = ..., clean_ups: _Optional[int] = ..., refused: _Optional[int] = ..., counted_at: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ...) -> None: ...
 
 class Cause(_message.Message):
     __slots__ = ["failure", "state", "task_id"]
@@ -201,20 +203,22 @@ class DeleteTasksRequest(_message.Message):
     def __init__(self, filter: _Optional[_Union[TaskFilter, _Mapping]] = ..., dry_run: bool = ..., page_token: _Optional[str] = ...) -> None: ...
 
 class DeleteTasksResponse(_message.Message):
-    __slots__ = ["changed", "clean_ups", "matched", "needed", "next_page_token", "refused"]
+    __slots__ = ["changed", "clean_ups", "counted_at", "matched", "needed", "next_page_token", "refused"]
     CHANGED_FIELD_NUMBER: _ClassVar[int]
     CLEAN_UPS_FIELD_NUMBER: _ClassVar[int]
+    COUNTED_AT_FIELD_NUMBER: _ClassVar[int]
     MATCHED_FIELD_NUMBER: _ClassVar[int]
     NEEDED_FIELD_NUMBER: _ClassVar[int]
     NEXT_PAGE_TOKEN_FIELD_NUMBER: _ClassVar[int]
     REFUSED_FIELD_NUMBER: _ClassVar[int]
     changed: int
     clean_ups: int
+    counted_at: _timestamp_pb2.Timestamp
     matched: int
     needed: int
     next_page_token: str
     refused: int
-    def __init__(self, matched: _Optional[int] = ..., changed: _Optional[int] = ..., next_page_token: _Optional[str] = ..., needed: _Optional[int] = ..., clean_ups: _Optional[int] = ..., refused: _Optional[int] = ...) -> None: ...
+    def __init__(self, matched: _Optional[int] = ..., changed: _Optional[int] = ..., next_page_token: _Optional[str] = ..., needed: _Optional[int] = ..., clean_ups: _Optional[int] = ..., refused: _Optional[int] = ..., counted_at: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ...) -> None: ...
 
 class EnqueueRequest(_message.Message):
     __slots__ = ["shared", "tasks"]
@@ -653,16 +657,18 @@ class RescheduleTasksRequest(_message.Message):
     def __init__(self, filter: _Optional[_Union[TaskFilter, _Mapping]] = ..., dry_run: bool = ..., page_token: _Optional[str] = ..., run_at: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., delay: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., time_to_live: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., retries_only: bool = ...) -> None: ...
 
 class RescheduleTasksResponse(_message.Message):
-    __slots__ = ["changed", "matched", "next_page_token", "refused"]
+    __slots__ = ["changed", "counted_at", "matched", "next_page_token", "refused"]
     CHANGED_FIELD_NUMBER: _ClassVar[int]
+    COUNTED_AT_FIELD_NUMBER: _ClassVar[int]
     MATCHED_FIELD_NUMBER: _ClassVar[int]
     NEXT_PAGE_TOKEN_FIELD_NUMBER: _ClassVar[int]
     REFUSED_FIELD_NUMBER: _ClassVar[int]
     changed: int
+    counted_at: _timestamp_pb2.Timestamp
     matched: int
     next_page_token: str
     refused: int
-    def __init__(self, matched: _Optional[int] = ..., changed: _Optional[int] = ..., next_page_token: _Optional[str] = ..., refused: _Optional[int] = ...) -> None: ...
+    def __init__(self, matched: _Optional[int] = ..., changed: _Optional[int] = ..., next_page_token: _Optional[str] = ..., refused: _Optional[int] = ..., counted_at: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ...) -> None: ...
 
 class RetriedDependents(_message.Message):
     __slots__ = ["continue_task_ids", "incomplete", "left", "retried"]
@@ -751,8 +757,9 @@ class RetryTasksRequest(_message.Message):
     def __init__(self, filter: _Optional[_Union[TaskFilter, _Mapping]] = ..., dry_run: bool = ..., page_token: _Optional[str] = ..., include_dependents: bool = ...) -> None: ...
 
 class RetryTasksResponse(_message.Message):
-    __slots__ = ["changed", "dependencies", "dependents", "matched", "next_page_token", "ordered", "refused", "with_clean_ups"]
+    __slots__ = ["changed", "counted_at", "dependencies", "dependents", "matched", "next_page_token", "ordered", "refused", "with_clean_ups"]
     CHANGED_FIELD_NUMBER: _ClassVar[int]
+    COUNTED_AT_FIELD_NUMBER: _ClassVar[int]
     DEPENDENCIES_FIELD_NUMBER: _ClassVar[int]
     DEPENDENTS_FIELD_NUMBER: _ClassVar[int]
     MATCHED_FIELD_NUMBER: _ClassVar[int]
@@ -761,6 +768,7 @@ class RetryTasksResponse(_message.Message):
     REFUSED_FIELD_NUMBER: _ClassVar[int]
     WITH_CLEAN_UPS_FIELD_NUMBER: _ClassVar[int]
     changed: int
+    counted_at: _timestamp_pb2.Timestamp
     dependencies: int
     dependents: RetriedDependents
     matched: int
@@ -768,7 +776,7 @@ class RetryTasksResponse(_message.Message):
     ordered: int
     refused: int
     with_clean_ups: int
-    def __init__(self, matched: _Optional[int] = ..., changed: _Optional[int] = ..., next_page_token: _Optional[str] = ..., ordered: _Optional[int] = ..., dependents: _Optional[_Union[RetriedDependents, _Mapping]] = ..., dependencies: _Optional[int] = ..., refused: _Optional[int] = ..., with_clean_ups: _Optional[int] = ...) -> None: ...
+    def __init__(self, matched: _Optional[int] = ..., changed: _Optional[int] = ..., next_page_token: _Optional[str] = ..., ordered: _Optional[int] = ..., dependents: _Optional[_Union[RetriedDependents, _Mapping]] = ..., dependencies: _Optional[int] = ..., refused: _Optional[int] = ..., with_clean_ups: _Optional[int] = ..., counted_at: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ...) -> None: ...
 
 class RunTaskRequest(_message.Message):
     __slots__ = ["task", "wait"]
@@ -1091,7 +1099,7 @@ class Task(_message.Message):
     def __init__(self, task_id: _Optional[str] = ..., function: _Optional[str] = ..., state: _Optional[_Union[TaskState, str]] = ..., priority: _Optional[int] = ..., enqueue_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., run_at: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., expire_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., finish_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., forget_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., max_attempts: _Optional[int] = ..., failed_attempts: _Optional[int] = ..., lost_attempts: _Optional[int] = ..., attempts: _Optional[_Iterable[_Union[Attempt, _Mapping]]] = ..., metadata: _Optional[_Mapping[str, str]] = ..., payload: _Optional[bytes] = ..., result: _Optional[bytes] = ..., failure: _Optional[_Union[Failure, _Mapping]] = ..., owner: _Optional[str] = ..., content_withheld: bool = ..., payload_blob: _Optional[_Union[_payload_pb2.Blob, _Mapping]] = ..., result_blob: _Optional[_Union[_payload_pb2.Blob, _Mapping]] = ..., key: _Optional[str] = ..., on_finish: _Optional[_Union[Callback, _Mapping]] = ..., callback_task_id: _Optional[str] = ..., waiting: _Optional[_Union[Waiting, _Mapping]] = ..., progress: _Optional[_Union[TaskProgress, _Mapping]] = ..., after: _Optional[_Union[After, _Mapping]] = ..., after_count: _Optional[int] = ..., cause: _Optional[_Union[Cause, _Mapping]] = ..., no_retry: _Optional[_Union[NoRetry, str]] = ..., manual: bool = ..., parent_id: _Optional[str] = ..., child_name: _Optional[str] = ..., detached: bool = ..., children: _Optional[_Iterable[_Union[StateCount, _Mapping]]] = ..., steps: _Optional[_Iterable[_Union[TaskStep, _Mapping]]] = ..., has_saves: bool = ..., attempt: _Optional[int] = ..., start_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., payload_preview: _Optional[bytes] = ..., signals: _Optional[_Iterable[_Union[TaskSignal, _Mapping]]] = ..., unread_signals: _Optional[int] = ..., awaited_signals: _Optional[_Iterable[str]] = ..., clean_up: bool = ..., running_step: _Optional[_Union[StepTry, _Mapping]] = ..., failed_steps: _Optional[_Iterable[_Union[FailedStep, _Mapping]]] = ..., begun_again: _Optional[int] = ..., begin_again_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., unique: _Optional[str] = ..., unique_until_start: bool = ..., step_backoff: bool = ..., submitted: bool = ...) -> None: ...
 
 class TaskFilter(_message.Message):
-    __slots__ = ["after", "changed_before", "enqueued_before", "enqueued_from", "error_message", "error_type", "function", "id_prefix", "key", "manual", "metadata", "no_parent", "owner", "parent_id", "reason", "state", "waiting", "worker_id"]
+    __slots__ = ["after", "changed_before", "counted_at", "enqueued_before", "enqueued_from", "error_message", "error_type", "function", "id_prefix", "key", "manual", "metadata", "no_parent", "owner", "parent_id", "reason", "state", "waiting", "worker_id"]
     class MetadataEntry(_message.Message):
         __slots__ = ["key", "value"]
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -1101,6 +1109,7 @@ class TaskFilter(_message.Message):
         def __init__(self, key: _Optional[str] = ..., value: _Optional[str] = ...) -> None: ...
     AFTER_FIELD_NUMBER: _ClassVar[int]
     CHANGED_BEFORE_FIELD_NUMBER: _ClassVar[int]
+    COUNTED_AT_FIELD_NUMBER: _ClassVar[int]
     ENQUEUED_BEFORE_FIELD_NUMBER: _ClassVar[int]
     ENQUEUED_FROM_FIELD_NUMBER: _ClassVar[int]
     ERROR_MESSAGE_FIELD_NUMBER: _ClassVar[int]
@@ -1119,6 +1128,7 @@ class TaskFilter(_message.Message):
     WORKER_ID_FIELD_NUMBER: _ClassVar[int]
     after: str
     changed_before: _timestamp_pb2.Timestamp
+    counted_at: _timestamp_pb2.Timestamp
     enqueued_before: _timestamp_pb2.Timestamp
     enqueued_from: _timestamp_pb2.Timestamp
     error_message: str
@@ -1135,7 +1145,7 @@ class TaskFilter(_message.Message):
     state: TaskState
     waiting: bool
     worker_id: str
-    def __init__(self, state: _Optional[_Union[TaskState, str]] = ..., function: _Optional[str] = ..., owner: _Optional[str] = ..., worker_id: _Optional[str] = ..., reason: _Optional[str] = ..., id_prefix: _Optional[str] = ..., enqueued_from: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., enqueued_before: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., metadata: _Optional[_Mapping[str, str]] = ..., waiting: bool = ..., key: _Optional[str] = ..., error_type: _Optional[str] = ..., after: _Optional[str] = ..., parent_id: _Optional[str] = ..., no_parent: bool = ..., manual: bool = ..., changed_before: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., error_message: _Optional[str] = ...) -> None: ...
+    def __init__(self, state: _Optional[_Union[TaskState, str]] = ..., function: _Optional[str] = ..., owner: _Optional[str] = ..., worker_id: _Optional[str] = ..., reason: _Optional[str] = ..., id_prefix: _Optional[str] = ..., enqueued_from: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., enqueued_before: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., metadata: _Optional[_Mapping[str, str]] = ..., waiting: bool = ..., key: _Optional[str] = ..., error_type: _Optional[str] = ..., after: _Optional[str] = ..., parent_id: _Optional[str] = ..., no_parent: bool = ..., manual: bool = ..., changed_before: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., error_message: _Optional[str] = ..., counted_at: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ...) -> None: ...
 
 class TaskProgress(_message.Message):
     __slots__ = ["message", "percent"]

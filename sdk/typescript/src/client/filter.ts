@@ -9,6 +9,8 @@ import type { Filter } from "./options.js";
 
 export function filterOf(filter: Filter): TaskFilter {
   const { state, metadata } = filter;
+  if (filter.key === "")
+    throw new TypeError('invalid key "": it would select all tasks: pass a key, or leave it out');
   type Text =
     "function" | "key" | "owner" | "workerId" | "reason" | "errorType" | "idPrefix" | "after" | "parentId";
   const text = (name: Text) => string(name, filter[name] === undefined ? "" : filter[name], 1024);
@@ -29,6 +31,7 @@ export function filterOf(filter: Filter): TaskFilter {
     enqueuedFrom: timestamp("enqueuedFrom", filter.enqueuedFrom),
     enqueuedBefore: timestamp("enqueuedBefore", filter.enqueuedBefore),
     changedBefore: timestamp("changedBefore", filter.changedBefore),
+    countedAt: timestamp("countedAt", filter.countedAt),
     metadata: strings("metadata", metadata),
     waiting: flag("waiting"),
     after: text("after"),

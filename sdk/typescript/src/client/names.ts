@@ -127,6 +127,7 @@ const FILTER: Names<Filter> = {
   enqueuedFrom: true,
   enqueuedBefore: true,
   changedBefore: true,
+  countedAt: true,
   metadata: true,
   waiting: true,
   after: true,

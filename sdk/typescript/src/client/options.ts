@@ -166,7 +166,8 @@ export interface GetOptions extends CallOptions {
 /**
  * Selects the enqueued tasks that meet all its conditions.
  *
- * A condition that is `undefined` selects every task. The calls that change tasks refuse an empty string.
+ * The calls that change tasks refuse a condition that is `undefined`, `null` or empty, so a missing value never selects
+ * more than you meant. In a listing such a condition selects every task, but an empty `key` is refused.
  */
 export interface Filter {
   state?: TaskState;
@@ -188,6 +189,8 @@ export interface Filter {
   enqueuedBefore?: Time;
   /** Only tasks that have been in their present state since before this time. */
   changedBefore?: Time;
+  /** `countedAt` of a dry run. It leaves out the tasks that have come to match since, for example by a retry. */
+  countedAt?: Time;
   /** Pairs that the task has, among others. This is the slowest condition. */
   metadata?: Record<string, string>;
   /** Only tasks that wait for dependencies, children or an answer. */

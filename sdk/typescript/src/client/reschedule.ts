@@ -1,5 +1,6 @@
 // A new time for tasks that wait only for their time.
 
+import { timestampDate } from "@bufbuild/protobuf/wkt";
 import { string } from "../check.js";
 import { flag } from "../flag.js";
 import { onlyNames } from "../names.js";
@@ -33,6 +34,8 @@ export interface RescheduleResult {
   changed: number;
   /** The other scheduled tasks. `reschedule` says why it refuses one. */
   refused: number;
+  /** When a dry run began. Add it to the filter to change only the tasks that the dry run has counted. */
+  countedAt?: Date;
 }
 
 const NAMES = { signal: true, delay: true, runAt: true, timeToLive: true } as const;
@@ -68,7 +71,7 @@ export async function rescheduleTasks(
     retriesOnly: flag("retriesOnly", retriesOnly),
     pageToken: "",
   };
-  const total = { matched: 0, changed: 0, refused: 0 };
+  const total: RescheduleResult = { matched: 0, changed: 0, refused: 0 };
   do {
     const page = await caller.call({ signal, single: true }, (call) =>
       caller.tasks.rescheduleTasks(request, call),
@@ -76,6 +79,7 @@ export async function rescheduleTasks(
     total.matched += Number(page.matched);
     total.changed += Number(page.changed);
     total.refused += Number(page.refused);
+    if (page.countedAt) total.countedAt = timestampDate(page.countedAt);
     request.pageToken = page.nextPageToken;
   } while (request.pageToken);
   return total;

@@ -80,6 +80,8 @@ export class Entry {
   seq = 0n;
   /** When it entered its present state. */
   changedAt = 0;
+  /** When it was last retried by hand. */
+  retriedAt = 0;
   /** Set if its caller streams. */
   pipe?: Pipe;
   /** Ends its timer, or its running attempt. */

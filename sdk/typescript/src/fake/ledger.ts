@@ -222,6 +222,7 @@ export class Ledger {
       task.runAt = task.failure = task.cause = task.finishTime = task.forgetTime = undefined;
     }
     for (const { children } of again) for (const child of children.values()) child.retried = true;
+    for (const each of again) each.changedAt = each.retriedAt = this.now;
     for (const each of again) this.#admit(each);
   }
 

@@ -1,5 +1,14 @@
-import type { ConnectRouter } from "@connectrpc/connect";
-import { AdminService, type FunctionLimits } from "../gen/reparto/v1/admin_pb.js";
+import { clone, create, merge } from "@bufbuild/protobuf";
+import { reflect } from "@bufbuild/protobuf/reflect";
+import { Code, type ConnectRouter } from "@connectrpc/connect";
+import {
+  AdminService,
+  FunctionLimitsSchema,
+  type FunctionLimits,
+  type UpdateFunctionLimitsRequest,
+} from "../gen/reparto/v1/admin_pb.js";
+import { fromWire } from "../limits/convert.js";
+import { refusal } from "./refusals.js";
 
 /** Adds the calls of `Limits`. The fake keeps the limits, and does not apply them. */
 export function serveLimits(router: ConnectRouter): ConnectRouter {
@@ -9,5 +18,28 @@ export function serveLimits(router: ConnectRouter): ConnectRouter {
       byFunction.set(request.function, request.limits);
       return {};
     })
+    .rpc(AdminService.method.updateFunctionLimits, (request) => {
+      const limits = updated(byFunction.get(request.function) ?? create(FunctionLimitsSchema), request);
+      byFunction.set(request.function, limits);
+      return { limits };
+    })
     .rpc(AdminService.method.getFunctionLimits, (request) => ({ limits: byFunction.get(request.function) }));
+}
+
+/** Applies a request of the SDK, which lists each limit that it names in `remove`, also those with a new value. */
+function updated(present: FunctionLimits, request: UpdateFunctionLimitsRequest): FunctionLimits {
+  const inForce = fromWire(present);
+  const limits = clone(FunctionLimitsSchema, present);
+  const unnamed: string[] = [];
+  for (const field of FunctionLimitsSchema.fields) {
+    if (request.remove.includes(field.name)) reflect(FunctionLimitsSchema, limits).clear(field);
+    else if (field.localName in inForce) unnamed.push(field.name);
+  }
+  if (request.refuseUnnamed && unnamed.length > 0) {
+    const problem = `the new limits of ${request.function} would remove ${unnamed.join(", ")}, which they don't name`;
+    const remedy = "update the limits to keep the others, or ask to replace them all";
+    throw refusal(Code.FailedPrecondition, "LIMITS_NOT_NAMED", `${problem}: ${remedy}`, { limits: unnamed.join() });
+  }
+  if (request.limits) merge(FunctionLimitsSchema, limits, request.limits);
+  return limits;
 }

@@ -15,6 +15,7 @@ import {
   type Task,
   type TaskFilter,
 } from "../gen/reparto/v1/task_pb.js";
+import { wasCounted } from "./counts.js";
 import type { Entry } from "./entry.js";
 import { unread } from "./inboxes.js";
 import type { Ledger } from "./ledger.js";
@@ -81,7 +82,8 @@ export function select(ledger: Ledger, filter: TaskFilter | undefined, order = T
     .sort((a, b) => timeOf(b) - timeOf(a) || (a.task.taskId < b.task.taskId ? 1 : -1));
 }
 
-function matches(filter: TaskFilter, { task, awaited, finished, changedAt }: Entry): boolean {
+function matches(filter: TaskFilter, entry: Entry): boolean {
+  const { task, awaited, finished, changedAt } = entry;
   const equal = [
     [filter.state, task.state],
     [filter.function, task.function],
@@ -103,6 +105,7 @@ function matches(filter: TaskFilter, { task, awaited, finished, changedAt }: Ent
     enqueued >= timeMs(filter.enqueuedFrom) &&
     (!filter.enqueuedBefore || enqueued < timeMs(filter.enqueuedBefore)) &&
     (!filter.changedBefore || changedAt < timeMs(filter.changedBefore)) &&
+    wasCounted(filter, entry) &&
     Object.entries(filter.metadata).every(([name, value]) => task.metadata[name] === value)
   );
 }

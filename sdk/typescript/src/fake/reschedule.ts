@@ -1,22 +1,21 @@
 // The fake's answers to the calls that give tasks a new time.
 
-import { toBinary } from "@bufbuild/protobuf";
-import { timestampMs } from "@bufbuild/protobuf/wkt";
+import { timestampMs, type Timestamp } from "@bufbuild/protobuf/wkt";
 import { Code, type ConnectError } from "@connectrpc/connect";
 import { quote } from "../check.js";
 import { nameOfState } from "../client/info.js";
 import type { Reason } from "../errors.js";
 import {
-  TaskFilterSchema,
   TaskState,
   type RescheduleTaskRequest,
   type RescheduleTasksRequest,
 } from "../gen/reparto/v1/task_pb.js";
 import { isSpared } from "./clean-ups.js";
+import { changedAfterCount, checkFilter, timeOfCount } from "./counts.js";
 import { msOf, type Entry } from "./entry.js";
 import type { Ledger } from "./ledger.js";
 import { detailed, select } from "./queries.js";
-import { checkTimes, invalid, refusal } from "./refusals.js";
+import { checkTimes, refusal } from "./refusals.js";
 
 /** In milliseconds. A `timeToLive` of 0 sets no new deadline. */
 interface NewTime {
@@ -42,15 +41,14 @@ export function rescheduleTask(
 export function rescheduleTasks(
   ledger: Ledger,
   request: RescheduleTasksRequest,
-): Record<"matched" | "changed" | "refused", bigint> {
+): Record<"matched" | "changed" | "refused", bigint> & { countedAt?: Timestamp } {
   const { filter, dryRun, retriesOnly } = request;
   const to = newTimeOf(request, ledger.now);
-  if (!filter || toBinary(TaskFilterSchema, filter).length === 0)
-    throw invalid("FILTER", "the filter is empty: pass at least one condition");
+  checkFilter(filter);
   const isRetry = ({ task }: Entry) => task.failedAttempts > 0 || task.stepBackoff;
-  const selected = select(ledger, filter).filter(
-    (entry) => entry.task.state === TaskState.SCHEDULED && (!retriesOnly || isRetry(entry)),
-  );
+  const selected = select(ledger, filter)
+    .filter((entry) => entry.task.state === TaskState.SCHEDULED && (!retriesOnly || isRetry(entry)))
+    .filter((entry) => !changedAfterCount(filter, entry));
   const mayExpireCleanUp = (entry: Entry) => to.timeToLive > 0 && isSpared(entry, filter);
   const matched = selected.filter((entry) => !obstacleOf(entry, to) && !mayExpireCleanUp(entry));
   const changed = dryRun ? [] : matched;
@@ -59,6 +57,7 @@ export function rescheduleTasks(
     matched: BigInt(matched.length),
     changed: BigInt(changed.length),
     refused: BigInt(selected.length - matched.length),
+    countedAt: dryRun ? timeOfCount(ledger, filter) : undefined,
   };
 }
 

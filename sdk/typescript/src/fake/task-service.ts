@@ -1,6 +1,6 @@
 // The balancer's calls about tasks, as the fake answers them.
 
-import { create, toBinary } from "@bufbuild/protobuf";
+import { create } from "@bufbuild/protobuf";
 import { durationFromMs, type Duration } from "@bufbuild/protobuf/wkt";
 import { Code, type ServiceImpl } from "@connectrpc/connect";
 import { onAbort } from "../abort.js";
@@ -8,7 +8,6 @@ import { quote } from "../check.js";
 import { nameOfState } from "../client/info.js";
 import {
   EnqueueTaskSchema,
-  TaskFilterSchema,
   TaskState,
   type CancelTasksRequest,
   type RetryTaskRequest,
@@ -19,6 +18,7 @@ import {
 import { newId } from "../ids.js";
 import type { Logger } from "../log.js";
 import { isNeeded, isSpared } from "./clean-ups.js";
+import { changedAfterCount, checkFilter, timeOfCount } from "./counts.js";
 import { defaultLimit, msOf, type Entry } from "./entry.js";
 import type { Handlers } from "./handlers.js";
 import type { Ledger } from "./ledger.js";
@@ -235,13 +235,17 @@ export class TaskCalls {
     const selected = request.filter
       ? select(this.ledger, request.filter).filter(({ retryable }) => retryable)
       : [];
-    const applies = ({ retryable, task, cleanUps }: Entry) =>
+    const isLate = (entry: Entry) => changedAfterCount(request.filter, entry);
+    const uncounted = new Set(selected.filter((entry) => [...withDependencies([entry])].some(isLate)));
+    const mayRetry = ({ retryable, task, cleanUps }: Entry) =>
       retryable && cleanUps.length === 0 && (!task.parentId || task.detached);
+    const applies = (entry: Entry) => mayRetry(entry) && !uncounted.has(entry);
     const again = withDependencies(selected.filter(applies));
     const dependents = dependentsLeft(again);
-    const { matched } = this.#changeAll(request, "retry", applies);
+    const { matched, countedAt } = this.#changeAll(request, "retry", applies);
     return {
       matched,
+      countedAt,
       changed: request.dryRun ? 0n : matched, // some of them as dependencies of others
       dependents,
       dependencies: BigInt(again.size) - matched,
@@ -271,8 +275,7 @@ export class TaskCalls {
     action: "cancel" | "retry" | "delete",
     applies: (entry: Entry) => boolean,
   ) {
-    if (!filter || toBinary(TaskFilterSchema, filter).length === 0)
-      throw invalid("FILTER", "the filter is empty: pass at least one condition");
+    checkFilter(filter);
     const selected = select(this.ledger, filter).filter(applies);
     let count = 0n;
     for (const entry of dryRun ? [] : selected) {
@@ -280,7 +283,8 @@ export class TaskCalls {
       this.ledger[action](entry);
       count++;
     }
-    return { matched: BigInt(selected.length), changed: count };
+    const countedAt = dryRun ? timeOfCount(this.ledger, filter) : undefined;
+    return { matched: BigInt(selected.length), changed: count, countedAt };
   }
 }
 

@@ -1,7 +1,7 @@
 // Converts limits to the balancer's messages, and back. The balancer checks their ranges.
 
 import { create } from "@bufbuild/protobuf";
-import { durationMs, type Duration as WireDuration } from "@bufbuild/protobuf/wkt";
+import { durationMs, DurationSchema, type Duration as WireDuration } from "@bufbuild/protobuf/wkt";
 import { integer, quote } from "../check.js";
 import { duration } from "../client/convert.js";
 import {
@@ -15,7 +15,7 @@ import {
   type Rate as WireRate,
 } from "../gen/reparto/v1/admin_pb.js";
 import { onlyNames } from "../names.js";
-import type { FunctionLimits, Rate } from "./function-limits.js";
+import type { FunctionLimits, LimitsUpdate, Rate } from "./function-limits.js";
 
 const ON_LIMIT = {
   wait: OnLimit.UNSPECIFIED,
@@ -63,8 +63,32 @@ const checkRate = onlyNames<Rate>(
   { max: "did you mean count?", duration: "did you mean per?" },
 );
 
-export function toWire(given: FunctionLimits): WireLimits {
-  checkLimits(given ?? null); // without them, the call would remove all limits
+/**
+ * Marks the limits that `Limits.get` returns, which name every limit. As a property it survives a spread, and since
+ * its value is `undefined`, comparisons such as `toEqual` ignore it.
+ */
+export const NAMES_ALL = Symbol.for("reparto.limits.namesAll");
+
+/** Converts limits that are to replace all others. */
+export function toWire(given: LimitsUpdate): WireLimits {
+  const wire = valuesToWire(given);
+  // The function would keep these two if they were absent.
+  wire.balance ||= Balance.ROUND_ROBIN;
+  wire.maxWait ??= create(DurationSchema);
+  return wire;
+}
+
+/** Returns the part of an UpdateFunctionLimitsRequest that changes the limits which `given` names. */
+export function toUpdate(given: LimitsUpdate): { limits: WireLimits; remove: string[] } {
+  const limits = valuesToWire(given);
+  const isNamed = (name: string) => NAMES_ALL in given || given[name as keyof LimitsUpdate] !== undefined;
+  const named = FunctionLimitsSchema.fields.filter(({ localName }) => isNamed(localName));
+  return { limits, remove: named.map(({ name }) => name) };
+}
+
+function valuesToWire(update: LimitsUpdate): WireLimits {
+  checkLimits((update ?? null) as FunctionLimits); // without them, the call would remove all limits
+  const given: FunctionLimits = Object.fromEntries(Object.entries(update).filter(([, value]) => value !== null));
   return create(FunctionLimitsSchema, {
     maxRunning: count("maxRunning", given.maxRunning),
     rate: rateToWire("rate", given.rate),
@@ -91,9 +115,8 @@ export function toWire(given: FunctionLimits): WireLimits {
     defaultMaxAttempts: count("defaultMaxAttempts", given.defaultMaxAttempts),
     defaultAttemptTimeout: duration("defaultAttemptTimeout", given.defaultAttemptTimeout),
     defaultRetention: duration("defaultRetention", given.defaultRetention),
-    // The function would keep these two if they were absent.
-    balance: choice("balance", given.balance, BALANCE) ?? Balance.ROUND_ROBIN,
-    maxWait: duration("maxWait", given.maxWait) ?? {},
+    balance: choice("balance", given.balance, BALANCE),
+    maxWait: duration("maxWait", given.maxWait),
   });
 }
 

@@ -47,3 +47,6 @@ export interface FunctionLimits {
   /** A call that has not started after this time rejects with TASK_EXPIRED. Jobs wait on. */
   maxWait?: Duration;
 }
+
+/** The limits to change. `null` removes a limit, and one that is absent or `undefined` stays as it is. */
+export type LimitsUpdate = { [Name in keyof FunctionLimits]?: FunctionLimits[Name] | null };

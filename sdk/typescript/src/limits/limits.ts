@@ -5,17 +5,26 @@ import { Client } from "../client/client.js";
 import { checkNames } from "../client/names.js";
 import type { CallOptions } from "../client/options.js";
 import type { TypedFunction } from "../content.js";
-import { AdminService } from "../gen/reparto/v1/admin_pb.js";
-import { fromWire, toWire } from "./convert.js";
-import type { FunctionLimits } from "./function-limits.js";
+import { flag } from "../flag.js";
+import { AdminService, Scope } from "../gen/reparto/v1/admin_pb.js";
+import { onlyNames } from "../names.js";
+import { fromWire, NAMES_ALL, toUpdate, toWire } from "./convert.js";
+import type { FunctionLimits, LimitsUpdate } from "./function-limits.js";
 
 export type Fn = string | Pick<TypedFunction<unknown, unknown>, "name">;
+
+export interface SetLimitsOptions extends CallOptions {
+  /** Remove the limits that the call does not name. Default: false. */
+  replace?: boolean;
+}
+
+const checkSet = onlyNames<SetLimitsOptions>("set", { signal: true, replace: true });
 
 /**
  * Manages the limits of functions at a client's balancer. Calls reject like those of the client.
  *
  * ```ts
- * await new Limits(client).set("mail.send", { maxRunning: 4, rate: { count: 100, per: "1m" } });
+ * await new Limits(client).update("mail.send", { maxRunning: 4, rate: { count: 100, per: "1m" } });
  * ```
  */
 export class Limits {
@@ -28,15 +37,33 @@ export class Limits {
   }
 
   /**
-   * Replaces all limits of a function; `{}` removes them. They are stored, and apply to waiting tasks too. It needs
-   * the right to administer, and rejects with LIMITS_IN_FILE if the balancer's `--functions` names the function.
+   * Changes the limits that `limits` names, in one atomic request, and keeps all others. They are stored, and apply to
+   * waiting tasks too. It needs the right to administer, and rejects with LIMITS_IN_FILE if the balancer's
+   * `--functions` names the function.
    */
-  async set(fn: Fn, limits: FunctionLimits, options: CallOptions = {}): Promise<void> {
+  async update(fn: Fn, limits: LimitsUpdate, options: CallOptions = {}): Promise<void> {
     checkNames.whole(options);
-    const request = { function: nameOf(fn), limits: toWire(limits) };
+    const request = { function: nameOf(fn), ...toUpdate(limits) };
+    if (limits.scope === "balancer") request.limits.scope = Scope.BALANCER; // a keep-latest that stays needs that choice
     await this.#caller.call({ signal: options.signal, single: true }, (call) =>
-      this.#service.setFunctionLimits(request, call),
+      this.#service.updateFunctionLimits(request, call),
     );
+  }
+
+  /**
+   * Makes these the only limits of a function; see `update`. If the function has a limit that `limits` does not name,
+   * it changes nothing and rejects with LIMITS_NOT_NAMED, unless you pass `replace`. A value from `get` names all.
+   */
+  async set(fn: Fn, limits: LimitsUpdate, options: SetLimitsOptions = {}): Promise<void> {
+    checkSet(options);
+    const how = { signal: options.signal, single: true };
+    if (flag("replace", options.replace)) {
+      const request = { function: nameOf(fn), limits: toWire(limits) };
+      await this.#caller.call(how, (call) => this.#service.setFunctionLimits(request, call));
+      return;
+    }
+    const request = { function: nameOf(fn), ...toUpdate(limits), refuseUnnamed: true };
+    await this.#caller.call(how, (call) => this.#service.updateFunctionLimits(request, call));
   }
 
   /** Returns the limits that are in force, as `set` takes them. It needs the right to observe. */
@@ -46,7 +73,7 @@ export class Limits {
     const { limits } = await this.#caller.call({ signal: options.signal }, (call) =>
       this.#service.getFunctionLimits(request, call),
     );
-    return limits ? fromWire(limits) : {};
+    return Object.assign(limits ? fromWire(limits) : {}, { [NAMES_ALL]: undefined });
   }
 }
 

@@ -121,6 +121,9 @@ func answerBytes(a *pb.TaskResult) int {
 	if len(a.Journal) > 0 || a.ReplacesJournal {
 		n += 8
 	}
+	if a.ResultJsonString {
+		n += 2
+	}
 	if a.StepsOverlapped {
 		n += 2
 	}

@@ -2,7 +2,6 @@ package worker
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"reflect"
 
@@ -43,9 +42,9 @@ func JSON[In, Out any](f func(ctx context.Context, t Task, in In) (Out, error)) 
 			return nil, err
 		}
 		if needsAddress {
-			return json.Marshal(new(out))
+			return encodeResult(ctx, new(out))
 		}
-		return json.Marshal(out)
+		return encodeResult(ctx, out)
 	}
 }
 

@@ -44,6 +44,7 @@ func (s *Tasks) Fill(to *pb.StreamOutcome, a *Answer) {
 	if to.Failure = failureToWire(a.Outcome.Failure); to.Failure != nil {
 		return
 	}
+	to.ResultJsonString = a.Outcome.JSONString
 	if a.Text && utf8.Valid(a.Outcome.Result) {
 		to.OptionalText = &pb.StreamOutcome_Text{Text: string(a.Outcome.Result)}
 	} else {

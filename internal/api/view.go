@@ -52,6 +52,7 @@ func withhold(who *admission.Caller, t *pb.Task) {
 	if !who.SeesContent(t.GetOwner()) && (!t.GetManual() || !who.Answers(t.GetFunction(), t.GetOwner())) {
 		t.Payload, t.Result, t.ContentWithheld = nil, nil, true
 		t.PayloadBlob, t.ResultBlob = nil, nil
+		t.ResultJsonString = false
 		t.Metadata = withoutRequestContent(t.Metadata)
 	}
 }

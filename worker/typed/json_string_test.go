@@ -52,3 +52,31 @@ func TestChild_Text_HasAMark(t *testing.T) {
 		t.Errorf("got the metadata %v, and %v", info.Metadata, err)
 	}
 }
+
+func TestResult_Text_HasAMarkUnlessItIsNotWhatTheSDKHasEncoded(t *testing.T) {
+	b, ctx := repartotest.Start(t), t.Context()
+	ada := func(context.Context, worker.Task, int) (string, error) { return "Ada", nil }
+	handlers := worker.Merge(
+		typed.Define[int, string]("function").Handlers(ada),
+		typed.DefineJobWithResult[int, string]("job").Handlers(ada),
+		worker.Handlers{
+			"raw": func(context.Context, worker.Task) ([]byte, error) { return []byte(`"Ada"`), nil },
+			"replaced": func(ctx context.Context, task worker.Task) ([]byte, error) {
+				_, err := worker.JSON(ada)(ctx, task)
+				return []byte(`"Bob"`), err
+			},
+		},
+	)
+	b.Work(handlers, worker.Options{})
+	c := b.Client()
+	for function, want := range map[string]string{"function": markOfAda, "job": markOfAda, "raw": "", "replaced": ""} {
+		task := client.DurableTask{ID: function, Function: function, Payload: []byte("1")}
+		task.OnFinish = client.Callback{Function: "notify"}
+		_, ran := c.Run(ctx, task)
+		info, got := c.Get(ctx, function)
+		callback, err := c.Get(ctx, info.CallbackID)
+		if err = errors.Join(ran, got, err); err != nil || callback.Metadata[markKey] != want {
+			t.Errorf("%s: its callback has the metadata %v, and %v", function, callback.Metadata, err)
+		}
+	}
+}

@@ -404,6 +404,8 @@ type SubmitRequest struct {
 	// rpc:reparto- are reserved.
 	// A sender that has encoded a value as a JSON string marks the payload with the entry reparto-json-string. Its
 	// value is the payload's CRC-32 (IEEE) as a decimal number, and a receiver ignores a mark that does not match.
+	// The balancer marks a payload that is a result with `result_json_string`, as of a pipe or a callback. If that
+	// result is in the blob store, the value is its SHA-256 in lowercase hex instead.
 	// That entry does not count as content when two tasks with one ID are compared.
 	Metadata map[string]string `protobuf:"bytes,5,rep,name=metadata,proto3" json:"metadata,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// The time limit of the task, including queueing and retries: 1 ms to 24 h. 0 or
@@ -611,6 +613,8 @@ type SubmitResponse struct {
 	WorkerId string `protobuf:"bytes,6,opt,name=worker_id,json=workerId,proto3" json:"worker_id,omitempty"`
 	// Where to get the output if it is large. Only if the request had `download_result`.
 	ResultDownload *Download `protobuf:"bytes,7,opt,name=result_download,json=resultDownload,proto3" json:"result_download,omitempty"`
+	// As in TaskResult.
+	ResultJsonString bool `protobuf:"varint,8,opt,name=result_json_string,json=resultJsonString,proto3" json:"result_json_string,omitempty"`
 	// The worker's TaskResult.result_metadata. At most 64 entries and 16 KiB.
 	Metadata      map[string]string `protobuf:"bytes,35,rep,name=metadata,proto3" json:"metadata,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
@@ -703,6 +707,13 @@ func (x *SubmitResponse) GetResultDownload() *Download {
 		return x.ResultDownload
 	}
 	return nil
+}
+
+func (x *SubmitResponse) GetResultJsonString() bool {
+	if x != nil {
+		return x.ResultJsonString
+	}
+	return false
 }
 
 func (x *SubmitResponse) GetMetadata() map[string]string {
@@ -1396,11 +1407,13 @@ type StreamOutcome struct {
 	OptionalText isStreamOutcome_OptionalText `protobuf_oneof:"optional_text"`
 	Failure      *Failure                     `protobuf:"bytes,5,opt,name=failure,proto3" json:"failure,omitempty"`
 	// What Submit would have returned as a gRPC error.
-	Error         *Error `protobuf:"bytes,6,opt,name=error,proto3" json:"error,omitempty"`
-	Attempt       int32  `protobuf:"varint,7,opt,name=attempt,proto3" json:"attempt,omitempty"`
-	WorkerId      string `protobuf:"bytes,8,opt,name=worker_id,json=workerId,proto3" json:"worker_id,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Error    *Error `protobuf:"bytes,6,opt,name=error,proto3" json:"error,omitempty"`
+	Attempt  int32  `protobuf:"varint,7,opt,name=attempt,proto3" json:"attempt,omitempty"`
+	WorkerId string `protobuf:"bytes,8,opt,name=worker_id,json=workerId,proto3" json:"worker_id,omitempty"`
+	// As in TaskResult.
+	ResultJsonString bool `protobuf:"varint,9,opt,name=result_json_string,json=resultJsonString,proto3" json:"result_json_string,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *StreamOutcome) Reset() {
@@ -1496,6 +1509,13 @@ func (x *StreamOutcome) GetWorkerId() string {
 		return x.WorkerId
 	}
 	return ""
+}
+
+func (x *StreamOutcome) GetResultJsonString() bool {
+	if x != nil {
+		return x.ResultJsonString
+	}
+	return false
 }
 
 type isStreamOutcome_OptionalText interface {
@@ -2040,9 +2060,11 @@ type Input struct {
 	// When a child has ended; see ORDER in worker.proto.
 	EndUs int64 `protobuf:"varint,8,opt,name=end_us,json=endUs,proto3" json:"end_us,omitempty"`
 	// No earlier assignment can have acted on the outcome of this child.
-	Unseen        bool `protobuf:"varint,9,opt,name=unseen,proto3" json:"unseen,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Unseen bool `protobuf:"varint,9,opt,name=unseen,proto3" json:"unseen,omitempty"`
+	// As in TaskResult.
+	ResultJsonString bool `protobuf:"varint,10,opt,name=result_json_string,json=resultJsonString,proto3" json:"result_json_string,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *Input) Reset() {
@@ -2134,6 +2156,13 @@ func (x *Input) GetEndUs() int64 {
 func (x *Input) GetUnseen() bool {
 	if x != nil {
 		return x.Unseen
+	}
+	return false
+}
+
+func (x *Input) GetResultJsonString() bool {
+	if x != nil {
+		return x.ResultJsonString
 	}
 	return false
 }
@@ -2677,6 +2706,8 @@ type Task struct {
 	Payload []byte `protobuf:"bytes,15,opt,name=payload,proto3" json:"payload,omitempty"`
 	// The output, if the state is SUCCEEDED. Not in listings.
 	Result []byte `protobuf:"bytes,16,opt,name=result,proto3" json:"result,omitempty"`
+	// As in TaskResult. Not in listings.
+	ResultJsonString bool `protobuf:"varint,72,opt,name=result_json_string,json=resultJsonString,proto3" json:"result_json_string,omitempty"`
 	// Why there is no result, if the state is FAILED, CANCELLED or EXPIRED.
 	Failure *Failure `protobuf:"bytes,17,opt,name=failure,proto3" json:"failure,omitempty"`
 	// The principal that enqueued the task; empty if callers are not identified.
@@ -2890,6 +2921,13 @@ func (x *Task) GetResult() []byte {
 		return x.Result
 	}
 	return nil
+}
+
+func (x *Task) GetResultJsonString() bool {
+	if x != nil {
+		return x.ResultJsonString
+	}
+	return false
 }
 
 func (x *Task) GetFailure() *Failure {
@@ -4379,9 +4417,11 @@ type AnswerTaskRequest struct {
 	//	*AnswerTaskRequest_Text
 	OptionalText isAnswerTaskRequest_OptionalText `protobuf_oneof:"optional_text"`
 	// The task is FAILED with this `reason` and `message`.
-	Failure       *Failure `protobuf:"bytes,4,opt,name=failure,proto3" json:"failure,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Failure *Failure `protobuf:"bytes,4,opt,name=failure,proto3" json:"failure,omitempty"`
+	// As in TaskResult. It does not count when an answer is compared with an earlier one.
+	ResultJsonString bool `protobuf:"varint,5,opt,name=result_json_string,json=resultJsonString,proto3" json:"result_json_string,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *AnswerTaskRequest) Reset() {
@@ -4449,6 +4489,13 @@ func (x *AnswerTaskRequest) GetFailure() *Failure {
 		return x.Failure
 	}
 	return nil
+}
+
+func (x *AnswerTaskRequest) GetResultJsonString() bool {
+	if x != nil {
+		return x.ResultJsonString
+	}
+	return false
 }
 
 type isAnswerTaskRequest_OptionalText interface {
@@ -7222,7 +7269,7 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\rMetadataEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\x0f\n" +
-	"\roptional_text\"\x90\x03\n" +
+	"\roptional_text\"\xbe\x03\n" +
 	"\x0eSubmitResponse\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12\x16\n" +
 	"\x06result\x18\x02 \x01(\fR\x06result\x12\x14\n" +
@@ -7230,7 +7277,8 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\afailure\x18\x04 \x01(\v2\x13.reparto.v1.FailureR\afailure\x12\x18\n" +
 	"\aattempt\x18\x05 \x01(\x05R\aattempt\x12\x1b\n" +
 	"\tworker_id\x18\x06 \x01(\tR\bworkerId\x12=\n" +
-	"\x0fresult_download\x18\a \x01(\v2\x14.reparto.v1.DownloadR\x0eresultDownload\x12D\n" +
+	"\x0fresult_download\x18\a \x01(\v2\x14.reparto.v1.DownloadR\x0eresultDownload\x12,\n" +
+	"\x12result_json_string\x18\b \x01(\bR\x10resultJsonString\x12D\n" +
 	"\bmetadata\x18# \x03(\v2(.reparto.v1.SubmitResponse.MetadataEntryR\bmetadata\x1a;\n" +
 	"\rMetadataEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
@@ -7289,7 +7337,7 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\x0emax_timeout_ms\x18\x06 \x01(\x03R\fmaxTimeoutMs\x122\n" +
 	"\x15heartbeat_interval_ms\x18\a \x01(\x03R\x13heartbeatIntervalMs\x12\x1a\n" +
 	"\bfeatures\x18\b \x03(\tR\bfeatures\x12-\n" +
-	"\x12answers_heartbeats\x18\t \x01(\bR\x11answersHeartbeats\"\x8e\x02\n" +
+	"\x12answers_heartbeats\x18\t \x01(\bR\x11answersHeartbeats\"\xbc\x02\n" +
 	"\rStreamOutcome\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x17\n" +
 	"\atask_id\x18\x02 \x01(\tR\x06taskId\x12\x16\n" +
@@ -7298,7 +7346,8 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\afailure\x18\x05 \x01(\v2\x13.reparto.v1.FailureR\afailure\x12'\n" +
 	"\x05error\x18\x06 \x01(\v2\x11.reparto.v1.ErrorR\x05error\x12\x18\n" +
 	"\aattempt\x18\a \x01(\x05R\aattempt\x12\x1b\n" +
-	"\tworker_id\x18\b \x01(\tR\bworkerIdB\x0f\n" +
+	"\tworker_id\x18\b \x01(\tR\bworkerId\x12,\n" +
+	"\x12result_json_string\x18\t \x01(\bR\x10resultJsonStringB\x0f\n" +
 	"\roptional_text\"\xed\x01\n" +
 	"\x05Error\x12\x12\n" +
 	"\x04code\x18\x01 \x01(\x05R\x04code\x12\x16\n" +
@@ -7349,7 +7398,7 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\btask_ids\x18\x01 \x03(\tR\ataskIds\x12\x16\n" +
 	"\x06always\x18\x02 \x01(\bR\x06always\x12\x12\n" +
 	"\x04pipe\x18\x03 \x01(\bR\x04pipe\x12!\n" +
-	"\fomit_results\x18\x04 \x01(\bR\vomitResults\"\xae\x02\n" +
+	"\fomit_results\x18\x04 \x01(\bR\vomitResults\"\xdc\x02\n" +
 	"\x05Input\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12+\n" +
 	"\x05state\x18\x02 \x01(\x0e2\x15.reparto.v1.TaskStateR\x05state\x12\x16\n" +
@@ -7359,7 +7408,9 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\x04name\x18\x06 \x01(\tR\x04name\x12\x16\n" +
 	"\x06digest\x18\a \x01(\x06R\x06digest\x12\x15\n" +
 	"\x06end_us\x18\b \x01(\x03R\x05endUs\x12\x16\n" +
-	"\x06unseen\x18\t \x01(\bR\x06unseen\"8\n" +
+	"\x06unseen\x18\t \x01(\bR\x06unseen\x12,\n" +
+	"\x12result_json_string\x18\n" +
+	" \x01(\bR\x10resultJsonString\"8\n" +
 	"\aWaiting\x12\x12\n" +
 	"\x04open\x18\x01 \x01(\x05R\x04open\x12\x19\n" +
 	"\btask_ids\x18\x02 \x03(\tR\ataskIds\"|\n" +
@@ -7396,7 +7447,7 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\aordered\x18\n" +
 	" \x01(\bR\aordered\x12\x1d\n" +
 	"\n" +
-	"send_apart\x18\v \x01(\bR\tsendApart\"\xb2\x11\n" +
+	"send_apart\x18\v \x01(\bR\tsendApart\"\xe0\x11\n" +
 	"\x04Task\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12\x1a\n" +
 	"\bfunction\x18\x02 \x01(\tR\bfunction\x12+\n" +
@@ -7417,7 +7468,8 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\battempts\x18\r \x03(\v2\x13.reparto.v1.AttemptR\battempts\x12:\n" +
 	"\bmetadata\x18\x0e \x03(\v2\x1e.reparto.v1.Task.MetadataEntryR\bmetadata\x12\x18\n" +
 	"\apayload\x18\x0f \x01(\fR\apayload\x12\x16\n" +
-	"\x06result\x18\x10 \x01(\fR\x06result\x12-\n" +
+	"\x06result\x18\x10 \x01(\fR\x06result\x12,\n" +
+	"\x12result_json_string\x18H \x01(\bR\x10resultJsonString\x12-\n" +
 	"\afailure\x18\x11 \x01(\v2\x13.reparto.v1.FailureR\afailure\x12\x14\n" +
 	"\x05owner\x18\x12 \x01(\tR\x05owner\x12)\n" +
 	"\x10content_withheld\x18\x13 \x01(\bR\x0fcontentWithheld\x123\n" +
@@ -7571,12 +7623,13 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\x11CancelTaskRequest\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\":\n" +
 	"\x12CancelTaskResponse\x12$\n" +
-	"\x04task\x18\x01 \x01(\v2\x10.reparto.v1.TaskR\x04task\"\x9a\x01\n" +
+	"\x04task\x18\x01 \x01(\v2\x10.reparto.v1.TaskR\x04task\"\xc8\x01\n" +
 	"\x11AnswerTaskRequest\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12\x16\n" +
 	"\x06result\x18\x02 \x01(\fR\x06result\x12\x14\n" +
 	"\x04text\x18\x03 \x01(\tH\x00R\x04text\x12-\n" +
-	"\afailure\x18\x04 \x01(\v2\x13.reparto.v1.FailureR\afailureB\x0f\n" +
+	"\afailure\x18\x04 \x01(\v2\x13.reparto.v1.FailureR\afailure\x12,\n" +
+	"\x12result_json_string\x18\x05 \x01(\bR\x10resultJsonStringB\x0f\n" +
 	"\roptional_text\":\n" +
 	"\x12AnswerTaskResponse\x12$\n" +
 	"\x04task\x18\x01 \x01(\v2\x10.reparto.v1.TaskR\x04task\"\x9a\x01\n" +

@@ -36,6 +36,7 @@ func (s *State) Answer(now time.Time, ref Ref, a *task.Answer) error {
 		Number: a.Attempt, Principal: a.Principal, Started: s.Clock.At(now), Ended: s.Clock.At(now), Failure: a.Failure,
 	})
 	o := task.Outcome{State: task.Succeeded, Attempt: a.Attempt, Result: a.Result, Failure: a.Failure}
+	o.JSONString = a.JSONString
 	if a.Failure != nil {
 		o.State = task.Failed
 		e.failed++

@@ -12,7 +12,9 @@ type Answer struct {
 	// Principal is the caller's name as an owner; empty if callers are not identified.
 	Principal string
 	Result    []byte
-	Failure   *Failure // nil: the task succeeds
+	// JSONString is as in Outcome. It does not count when two answers are compared.
+	JSONString bool
+	Failure    *Failure // nil: the task succeeds
 }
 
 // IsOutcomeOf reports whether a task has ended with this answer, whoever gave it.

@@ -111,6 +111,7 @@ func (r *Record) CallbackTask() *Record {
 		metadata[FinishedCauseTaskID], metadata[FinishedCauseState] = cause.TaskID, cause.State.String()
 		metadata[FinishedCauseReason] = clip.Valid(cause.Reason, MaxFailureReason)
 	}
+	metadata = r.input(false).PayloadMetadata(metadata)
 	size := len(o.Result)
 	if o.Blob != nil {
 		size = int(o.Blob.Size)

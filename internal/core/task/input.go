@@ -16,6 +16,8 @@ type Input struct {
 	Result []byte
 	// Blob is the result if that is in the blob store; Result is then empty.
 	Blob *Blob
+	// JSONString is as in Outcome.
+	JSONString bool
 	// Failure has only Reason and Message. It is nil after a success.
 	Failure *Failure
 	// Dropped is the length of a Result that is only in the store.
@@ -129,6 +131,7 @@ func (r *Record) input(omitResult bool) *Input {
 		}
 	} else if !omitResult {
 		in.Result, in.Blob = r.Outcome.Result, r.Outcome.Blob
+		in.JSONString = r.Outcome.JSONString
 	}
 	return &in
 }
@@ -180,6 +183,9 @@ func (in *Input) ending() *Ending {
 
 // The forms of a dependency's note. It has its form, the state and the ID, then what the form
 // names. Each text follows its length; a result takes the rest. The numbers are stored.
+//
+// For Input.JSONString, the length of the ID ends with a needless zero byte. Each release reads that
+// varint as the same number, whereas 0.12.0 would take a further form for damage.
 const (
 	withResult  = 1
 	withBlob    = 2 // key, size, SHA-256
@@ -188,8 +194,14 @@ const (
 
 func (in *Input) encode() []byte {
 	text := func(b []byte, s string) []byte { return append(binary.AppendUvarint(b, uint64(len(s))), s...) }
-	b := make([]byte, 0, 4+len(in.TaskID)+len(in.Result))
-	b = text(append(b, withResult, byte(in.State)), in.TaskID)
+	b := make([]byte, 0, 5+len(in.TaskID)+len(in.Result))
+	b = append(b, withResult, byte(in.State))
+	b = binary.AppendUvarint(b, uint64(len(in.TaskID)))
+	if in.JSONString {
+		b[len(b)-1] |= 0x80 // another byte follows
+		b = append(b, 0)
+	}
+	b = append(b, in.TaskID...)
 	switch {
 	case in.Failure != nil:
 		b[0] = withFailure
@@ -230,6 +242,8 @@ func (in *Input) decode(b []byte) (ok bool) {
 		rest = rest[size:][n:]
 		return s
 	}
+	_, lengthBytes := binary.Uvarint(rest)
+	in.JSONString = lengthBytes > 1 && rest[lengthBytes-1] == 0
 	in.State, in.TaskID = State(b[1]), text()
 	switch form {
 	case withResult:

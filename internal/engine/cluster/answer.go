@@ -20,6 +20,7 @@ func (b *Backend) AnswerTask(ctx context.Context, a *task.Answer) (*task.Record,
 		return r, err
 	}
 	m := &linkpb.AnswerTask{TaskId: a.TaskID, Function: a.Function, Attempt: int32(a.Attempt), Principal: a.Principal, Result: a.Result}
+	m.ResultJsonString = a.JSONString
 	if f := a.Failure; f != nil {
 		m.FailureReason, m.FailureMessage = f.Reason, f.Message
 	}
@@ -36,6 +37,7 @@ func (b *Backend) AnswerTask(ctx context.Context, a *task.Answer) (*task.Record,
 
 func (c *Cluster) answerForPeer(ctx context.Context, m *linkpb.AnswerTask) (*linkpb.TaskAnswered, error) {
 	a := &task.Answer{TaskID: m.GetTaskId(), Function: m.GetFunction(), Attempt: int(m.GetAttempt()), Principal: m.GetPrincipal(), Result: m.GetResult()}
+	a.JSONString = m.GetResultJsonString()
 	if m.GetFailureReason() != "" {
 		a.Failure = &task.Failure{Reason: m.GetFailureReason(), Message: m.GetFailureMessage()}
 	}

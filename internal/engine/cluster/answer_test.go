@@ -56,3 +56,14 @@ func TestAnswerTask_HolderHangs_ReturnsAnErrorUntilTheTaskIsAdopted(t *testing.T
 		}
 	})
 }
+
+func TestAnswerTask_HeldByAnother_KeepsTheMarkOfAJSONString(t *testing.T) {
+	pair(t, func(t *testing.T, a, b *balancer) {
+		a.enqueueManual(t, "t", 0)
+		text := &task.Answer{TaskID: "t", Function: "f", Attempt: 1, Result: []byte(`"Ada"`), JSONString: true}
+		r, err := b.AnswerTask(t.Context(), text)
+		if err != nil || !r.Outcome.JSONString {
+			t.Errorf("%+v, %v", r, err)
+		}
+	})
+}

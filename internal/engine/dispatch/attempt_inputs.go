@@ -67,6 +67,7 @@ func (d *Dispatcher) readInputs(ctx context.Context, f *fetch) error {
 	}
 	if after.Pipe {
 		a.Payload, a.Blob = inputs[0].Result, inputs[0].Blob
+		a.Metadata = inputs[0].PayloadMetadata(a.Metadata)
 		return nil
 	}
 	if f.run == nil || !f.run.continues { // a handler that continues gets the inputs with which it began

@@ -13,6 +13,7 @@ func inputsToWire(inputs []dispatch.Input) (list []*linkpb.Input) {
 		in := &inputs[i]
 		to := &linkpb.Input{TaskId: in.TaskID, State: int32(in.State), Result: in.Result, Name: in.Name, Digest: in.Digest}
 		to.EndUs, to.Unseen = task.EndMicros(in.Ended), in.Unseen
+		to.ResultJsonString = in.JSONString
 		if d := in.Download; d != nil {
 			to.ResultBlob, to.ResultUrl, to.ResultHeaders = blobToWire(d.Blob), d.URL, d.Header
 		}
@@ -30,6 +31,7 @@ func inputsFromWire(list []*linkpb.Input) (inputs []dispatch.Input) {
 			TaskID: w.TaskId, State: task.State(w.State), Result: w.Result, Blob: blobFromWire(w.ResultBlob), Failure: failureFromWire(w.Failure),
 		}}
 		in.Ended, in.Unseen = endFromWire(w.GetEndUs()), w.GetUnseen()
+		in.JSONString = w.GetResultJsonString()
 		if in.Blob != nil {
 			in.Download = &dispatch.Download{URL: w.ResultUrl, Header: w.ResultHeaders, Blob: in.Blob}
 		}

@@ -18,7 +18,9 @@ func TestHandover_TaskWithInputs_GoesOnlyToAWorkerThatTakesThem(t *testing.T) {
 		a := start(t, n, "a", dispatch.Options{Store: memory.New(), Blobs: fakeBlobs{}}, Options{Blobs: "one"})
 		b := start(t, n, "b", dispatch.Options{}, Options{})
 		blob, bad := &task.Blob{Key: "result", Size: 1 << 30, SHA256: [32]byte{1}}, &task.Failure{Reason: "BAD", Message: "no good"}
-		results := map[string]dispatch.Result{"small": {Output: []byte("out")}, "large": {Blob: blob}, "bad": {Failure: bad}}
+		results := map[string]dispatch.Result{
+			"small": {Output: []byte("out")}, "large": {Blob: blob, JSONString: true}, "bad": {Failure: bad},
+		}
 		a.enqueue(t, "small", "large", "bad")
 		a.work(t, "first", 3, func(a dispatch.Assignment) dispatch.Result { return results[a.TaskID] }, "f")
 		batch := []dispatch.Enqueuing{{Task: newTask("g")}, {Task: newTask("g")}}
@@ -45,11 +47,34 @@ func TestHandover_TaskWithInputs_GoesOnlyToAWorkerThatTakesThem(t *testing.T) {
 		}
 		want := []dispatch.Input{
 			{Input: task.Input{TaskID: "small", State: task.Succeeded, Result: []byte("out")}},
-			{Input: task.Input{TaskID: "large", State: task.Succeeded, Blob: blob}, Download: &dispatch.Download{URL: "http://blobs/result", Blob: blob}},
+			{
+				Input:    task.Input{TaskID: "large", State: task.Succeeded, Blob: blob, JSONString: true},
+				Download: &dispatch.Download{URL: "http://blobs/result", Blob: blob},
+			},
 			{Input: task.Input{TaskID: "bad", State: task.Failed, Failure: bad}},
 		}
 		if got := f.Assign[0].Inputs; !reflect.DeepEqual(got, want) || old.count() != 1 {
 			t.Errorf("inputs: %+v", got)
+		}
+	})
+}
+
+func TestHandover_ResultIsAJSONString_KeepsItsMark(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, c := newNetwork(), newClient()
+		a := start(t, n, "a", dispatch.Options{}, Options{})
+		b := start(t, n, "b", dispatch.Options{}, Options{})
+		b.work(t, "w", 1, func(a dispatch.Assignment) dispatch.Result {
+			return dispatch.Result{Output: []byte(`"Ada"`), JSONString: a.TaskID == "marked"}
+		}, "f")
+		meet()
+		for i, id := range []string{"marked", "plain"} {
+			sent := newTask("f")
+			sent.ID = id
+			a.submit(t, c, uint64(i), sent)
+			if o := c.outcome(t, uint64(i)); o.State != task.Succeeded || o.JSONString != (id == "marked") {
+				t.Errorf("%s: got %+v", id, o)
+			}
 		}
 	})
 }

@@ -207,6 +207,7 @@ func (p *peer) sort(m *linkpb.Results) (touched []*remote) {
 			r.results = append(r.results, dispatch.Result{
 				TaskID: x.TaskId, Attempt: int(x.Attempt), Token: x.Token, Output: x.Output, Blob: blobFromWire(x.OutputBlob), Failure: failureFromWire(x.Failure), WorkerID: worker,
 				Metadata: x.Metadata, OutputItems: x.OutputItems, Suspend: waitsFromWire(x.Suspend),
+				JSONString: x.ResultJsonString,
 				Journal: task.JournalChange{
 					Replace: x.ReplacesRunJournal, Record: x.RunJournal, StepsOverlapped: x.StepsOverlapped,
 					Report: task.NewStepReport(x.FailedSteps, x.RepeatedSteps), Reporting: x.Reporting,

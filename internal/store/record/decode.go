@@ -99,6 +99,7 @@ func (d *Decoder) Record(value []byte, r *task.Record, want Parts) (apart bool, 
 	r.Finished = d.timeIf(flags & hasFinished)
 	r.ForgetAt = d.timeIf(flags & hasForgetAt)
 	r.Outcome.WasRunning = flags&hasWasRunning != 0
+	r.Outcome.JSONString = flags&isJSONString != 0
 	if flags&hasOutcome != 0 {
 		d.outcome(&r.Outcome, flags, want)
 	}

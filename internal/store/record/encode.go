@@ -57,6 +57,9 @@ const (
 	hasFailedSteps      // they are part of the types of errors, so hasErrorTypes is set too
 	hasDefaultTTL       // Durable.DefaultTTL; like isDelayed
 	hasDefaultRetention // Durable.DefaultRetention; like isDelayed
+	// isJSONString is Outcome.JSONString; like isDelayed. An older balancer would keep a tagged field, also beside
+	// the result of a retry.
+	isJSONString
 )
 
 // version returns the version with which r and its tagged fields are encoded.
@@ -204,6 +207,7 @@ func flagsOf(r *task.Record) uint64 {
 		{!r.ForgetAt.IsZero(), hasForgetAt},
 		{o.State != 0 || len(o.Result) > 0 || o.Failure != nil || o.Attempt != 0 || o.WorkerID != "", hasOutcome},
 		{o.WasRunning, hasWasRunning},
+		{o.JSONString, isJSONString},
 		{o.Failure != nil, hasFailure},
 		{r.PayloadBytes != 0, hasPayloadBytes},
 		{r.LostAttempts != r.CountedLost, hasCountedLost},

@@ -193,7 +193,7 @@ func Full(id string, state task.State) *task.Record {
 	}
 	r.Fingerprint = r.Content()
 	if state.Terminal() {
-		r.Outcome = task.Outcome{State: state, Result: []byte("result"), Attempt: 2, WorkerID: "w2", WasRunning: true,
+		r.Outcome = task.Outcome{State: state, Result: []byte("result"), Attempt: 2, WorkerID: "w2", JSONString: true, WasRunning: true,
 			Failure: &task.Failure{Reason: "X", Message: "why", ErrorType: "KeyError", Step: "charge", Retry: true, RetryAfter: time.Minute}}
 		r.Finished, r.ForgetAt = Epoch.Add(time.Hour), Epoch.Add(25*time.Hour)
 	}

@@ -189,6 +189,7 @@ func (f *filler) addAttemptedTasks() {
 	soon := &pb.Backoff{Initial: durationpb.New(time.Millisecond)}
 	f.run(f.detailed("succeeded"), succeeded, &pb.TaskResult{Result: content("result", 20)})
 	f.run(f.plain("empty-result"), succeeded, &pb.TaskResult{})
+	f.run(f.plain("text-result"), succeeded, &pb.TaskResult{Result: []byte(`"Ada"`), ResultJsonString: true})
 	f.run(f.plain("large-result"), succeeded, &pb.TaskResult{Result: content("result", 200<<10)})
 	f.run(f.detailed("failed"), failed, failure(strings.Repeat("é", 1500), false))
 
@@ -230,6 +231,7 @@ func (f *filler) addGraphs() {
 	}
 	f.await(add("after-pipe", &pb.After{Pipe: true}, "succeeded"), queued)
 	f.await(add("after-always", &pb.After{Always: true}, "succeeded", "failed", "empty-result"), queued)
+	f.await(add("after-text", &pb.After{}, "text-result"), queued)
 	f.await(add("after-failed", &pb.After{}, "failed"), pb.TaskState_TASK_STATE_CANCELLED)
 	waiting := add("after-waiting", &pb.After{OmitResults: true}, "succeeded", "delayed")
 	testkit.Eventually(f.t, "one outcome is copied", func() bool { return len(f.get(waiting).Waiting.GetTaskIds()) == 1 })

@@ -23,6 +23,7 @@ from typing import (
 from google.protobuf.message import Message
 
 from . import _json
+from ._json_string import JsonString, of_result
 
 T = TypeVar("T")
 
@@ -47,12 +48,24 @@ def is_file(annotation: object) -> bool:
 
 
 def encode_result(value: object) -> Content:
-    return encode(value, _json.encode_result)
+    """Like `encode`, but it returns a `JsonString` for a value such as a UUID."""
+    return encode(value, _result_as_json)
+
+
+def _result_as_json(value: object) -> bytes:
+    return of_result(_json.encode_result(value), True)
+
+
+def decode_result(kind: Any, data: bytes) -> Any:
+    """Decode a result, which is a `JsonString` if it has the mark."""
+    if type(data) is JsonString:
+        return decoder(kind, quoted=True)(bytes(data))
+    return decoder(kind)(data)
 
 
 def encode(value: object, as_json: Callable[[object], bytes] = _json.encode) -> Content:
     """Encode a value according to its own type."""
-    if type(value) is bytes:
+    if type(value) is bytes or type(value) is JsonString:
         return value
     if isinstance(value, str):
         return value.encode()

@@ -1,4 +1,4 @@
-// Marks a payload that is a JSON string, so that a handler which takes plain text can decode it. See
+// Marks a payload or a result that is a JSON string, so that a handler which takes plain text can decode it. See
 // SubmitRequest.metadata in task.proto.
 
 /** The key of the mark in a task's metadata. */
@@ -12,6 +12,19 @@ type Metadata = Record<string, string>;
 export function markOf(fn: string | object, payload: Uint8Array | Blob): string {
   const isJson = typeof fn !== "string" && payload instanceof Uint8Array;
   return isJson && payload[0] === QUOTE ? String(crc32(payload)) : "";
+}
+
+/** Reports whether a result is a JSON string. Only a definition encodes JSON. */
+export function isJsonString(typed: object | undefined, result: Uint8Array | Blob): boolean {
+  return typed !== undefined && result instanceof Uint8Array && result[0] === QUOTE;
+}
+
+/** Returns the metadata of a task whose payload is the result of that other task. */
+export function withMarkOfResult(
+  metadata: Metadata,
+  of: { result: Uint8Array; resultJsonString: boolean },
+): Metadata {
+  return of.resultJsonString ? withMark(metadata, String(crc32(of.result))) : metadata;
 }
 
 /** Adds the mark of its payload to a task, and returns the task. */

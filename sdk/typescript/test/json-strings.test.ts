@@ -1,6 +1,7 @@
-import { defineFunction, outboxRow, Schedules } from "@reparto/sdk/node";
+import { defineFunction, json, outboxRow, Schedules, Worker } from "@reparto/sdk/node";
 import { FakeClient } from "@reparto/sdk/testing";
 import { expect, test } from "vitest";
+import { balancer, client, logger } from "./setup.js";
 
 // The tests of the other SDKs expect the same mark for "Ada".
 const ADA = { "reparto-json-string": "3100888287" };
@@ -23,4 +24,26 @@ test("a next life has its own mark, which its handler does not see", async () =>
   );
   expect((await c.run(greet, "Bob", { id: "t" })).json()).toEqual({});
   expect((await c.get("t")).metadata).toEqual(ADA);
+});
+
+test.each(["grpc", "fake"])("a definition marks its text as a result, for a callback (%s)", async (port) => {
+  const url = port === "grpc" ? (await balancer()).grpc : undefined;
+  await using worker = new Worker({ balancer: url, logger })
+    .task(greet, () => "Ada")
+    .task("raw", () => '"Ada"')
+    .task("notify", (task) => json(Object.keys(task.metadata).sort()));
+  const c = url ? client(url) : new FakeClient().serve(worker);
+  void worker.run();
+  async function callbackOf(name: string) {
+    await c.run(name, "1", { id: name, onFinish: { function: "notify" } });
+    return await c.get((await c.get(name)).callbackId!);
+  }
+  const marked = await callbackOf("greet");
+  expect(marked.metadata).toMatchObject(ADA);
+  expect((await c.wait(marked.id)).json()).toEqual([
+    "finished-function",
+    "finished-state",
+    "finished-task-id",
+  ]);
+  expect((await callbackOf("raw")).metadata).not.toHaveProperty("reparto-json-string");
 });

@@ -1720,10 +1720,11 @@ type Input struct {
 	Name          string            `protobuf:"bytes,8,opt,name=name,proto3" json:"name,omitempty"`
 	Digest        uint64            `protobuf:"fixed64,9,opt,name=digest,proto3" json:"digest,omitempty"`
 	// As in reparto.v1.Input.
-	EndUs         int64 `protobuf:"varint,10,opt,name=end_us,json=endUs,proto3" json:"end_us,omitempty"`
-	Unseen        bool  `protobuf:"varint,11,opt,name=unseen,proto3" json:"unseen,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	EndUs            int64 `protobuf:"varint,10,opt,name=end_us,json=endUs,proto3" json:"end_us,omitempty"`
+	Unseen           bool  `protobuf:"varint,11,opt,name=unseen,proto3" json:"unseen,omitempty"`
+	ResultJsonString bool  `protobuf:"varint,12,opt,name=result_json_string,json=resultJsonString,proto3" json:"result_json_string,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *Input) Reset() {
@@ -1829,6 +1830,13 @@ func (x *Input) GetEndUs() int64 {
 func (x *Input) GetUnseen() bool {
 	if x != nil {
 		return x.Unseen
+	}
+	return false
+}
+
+func (x *Input) GetResultJsonString() bool {
+	if x != nil {
+		return x.ResultJsonString
 	}
 	return false
 }
@@ -2291,7 +2299,8 @@ type Result struct {
 	// As in Save.
 	Reporting bool `protobuf:"varint,15,opt,name=reporting,proto3" json:"reporting,omitempty"`
 	// As in reparto.v1.TaskResult.
-	StepsOverlapped bool `protobuf:"varint,16,opt,name=steps_overlapped,json=stepsOverlapped,proto3" json:"steps_overlapped,omitempty"`
+	StepsOverlapped  bool `protobuf:"varint,16,opt,name=steps_overlapped,json=stepsOverlapped,proto3" json:"steps_overlapped,omitempty"`
+	ResultJsonString bool `protobuf:"varint,17,opt,name=result_json_string,json=resultJsonString,proto3" json:"result_json_string,omitempty"`
 	// As reparto.v1.TaskResult.result_metadata.
 	Metadata      map[string]string `protobuf:"bytes,35,rep,name=metadata,proto3" json:"metadata,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
@@ -2436,6 +2445,13 @@ func (x *Result) GetReporting() bool {
 func (x *Result) GetStepsOverlapped() bool {
 	if x != nil {
 		return x.StepsOverlapped
+	}
+	return false
+}
+
+func (x *Result) GetResultJsonString() bool {
+	if x != nil {
+		return x.ResultJsonString
 	}
 	return false
 }
@@ -3267,7 +3283,7 @@ const file_reparto_link_v1_link_proto_rawDesc = "" +
 	"\x06signal\x18\x05 \x01(\tR\x06signal\x12\x1d\n" +
 	"\n" +
 	"error_type\x18\x06 \x01(\tR\terrorType\x12#\n" +
-	"\rerror_message\x18\a \x01(\tR\ferrorMessage\"\xc8\x03\n" +
+	"\rerror_message\x18\a \x01(\tR\ferrorMessage\"\xf6\x03\n" +
 	"\x05Input\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\x05R\x05state\x12\x16\n" +
@@ -3282,7 +3298,8 @@ const file_reparto_link_v1_link_proto_rawDesc = "" +
 	"\x06digest\x18\t \x01(\x06R\x06digest\x12\x15\n" +
 	"\x06end_us\x18\n" +
 	" \x01(\x03R\x05endUs\x12\x16\n" +
-	"\x06unseen\x18\v \x01(\bR\x06unseen\x1a@\n" +
+	"\x06unseen\x18\v \x01(\bR\x06unseen\x12,\n" +
+	"\x12result_json_string\x18\f \x01(\bR\x10resultJsonString\x1a@\n" +
 	"\x12ResultHeadersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"O\n" +
@@ -3319,7 +3336,7 @@ const file_reparto_link_v1_link_proto_rawDesc = "" +
 	"\x06begins\x18\x05 \x01(\bR\x06begins\"9\n" +
 	"\tOutputAck\x12\x14\n" +
 	"\x05token\x18\x01 \x01(\x06R\x05token\x12\x16\n" +
-	"\x06number\x18\x02 \x01(\x04R\x06number\"\xe3\x05\n" +
+	"\x06number\x18\x02 \x01(\x04R\x06number\"\x91\x06\n" +
 	"\x06Result\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\x05R\aattempt\x12\x14\n" +
@@ -3339,7 +3356,8 @@ const file_reparto_link_v1_link_proto_rawDesc = "" +
 	"\ffailed_steps\x18\r \x03(\v2\x1c.reparto.link.v1.StepFailureR\vfailedSteps\x12%\n" +
 	"\x0erepeated_steps\x18\x0e \x03(\tR\rrepeatedSteps\x12\x1c\n" +
 	"\treporting\x18\x0f \x01(\bR\treporting\x12)\n" +
-	"\x10steps_overlapped\x18\x10 \x01(\bR\x0fstepsOverlapped\x12A\n" +
+	"\x10steps_overlapped\x18\x10 \x01(\bR\x0fstepsOverlapped\x12,\n" +
+	"\x12result_json_string\x18\x11 \x01(\bR\x10resultJsonString\x12A\n" +
 	"\bmetadata\x18# \x03(\v2%.reparto.link.v1.Result.MetadataEntryR\bmetadata\x1a;\n" +
 	"\rMetadataEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +

@@ -34,8 +34,10 @@ type AnswerTask struct {
 	// If it is set, the task fails.
 	FailureReason  string `protobuf:"bytes,6,opt,name=failure_reason,json=failureReason,proto3" json:"failure_reason,omitempty"`
 	FailureMessage string `protobuf:"bytes,7,opt,name=failure_message,json=failureMessage,proto3" json:"failure_message,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// As in reparto.v1.AnswerTaskRequest.
+	ResultJsonString bool `protobuf:"varint,8,opt,name=result_json_string,json=resultJsonString,proto3" json:"result_json_string,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *AnswerTask) Reset() {
@@ -115,6 +117,13 @@ func (x *AnswerTask) GetFailureMessage() string {
 		return x.FailureMessage
 	}
 	return ""
+}
+
+func (x *AnswerTask) GetResultJsonString() bool {
+	if x != nil {
+		return x.ResultJsonString
+	}
+	return false
 }
 
 // TaskAnswered follows AnswerTask once the task's outcome, if it has one, is in the store.
@@ -933,7 +942,7 @@ var File_reparto_link_v1_mail_proto protoreflect.FileDescriptor
 
 const file_reparto_link_v1_mail_proto_rawDesc = "" +
 	"\n" +
-	"\x1areparto/link/v1/mail.proto\x12\x0freparto.link.v1\"\xe1\x01\n" +
+	"\x1areparto/link/v1/mail.proto\x12\x0freparto.link.v1\"\x8f\x02\n" +
 	"\n" +
 	"AnswerTask\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12\x1a\n" +
@@ -942,7 +951,8 @@ const file_reparto_link_v1_mail_proto_rawDesc = "" +
 	"\tprincipal\x18\x04 \x01(\tR\tprincipal\x12\x16\n" +
 	"\x06result\x18\x05 \x01(\fR\x06result\x12%\n" +
 	"\x0efailure_reason\x18\x06 \x01(\tR\rfailureReason\x12'\n" +
-	"\x0ffailure_message\x18\a \x01(\tR\x0efailureMessage\"(\n" +
+	"\x0ffailure_message\x18\a \x01(\tR\x0efailureMessage\x12,\n" +
+	"\x12result_json_string\x18\b \x01(\bR\x10resultJsonString\"(\n" +
 	"\fTaskAnswered\x12\x18\n" +
 	"\awaiting\x18\x01 \x01(\tR\awaiting\"\xbe\x01\n" +
 	"\x0eRescheduleTask\x12\x17\n" +

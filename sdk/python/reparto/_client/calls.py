@@ -160,10 +160,13 @@ class _Calls(_Results, _Queries, _LimitCalls, _Streaming):
         call = Call(asyncio.Future(loop=connection.loop), fields, content, timeout)
         connection.submitter.submit(call)
         try:
-            return decode(await call.result) if decode else await call.result
+            result = await call.result
         except asyncio.CancelledError:
             connection.submitter.cancel(call)
             raise
+        if type(result) is _json_string.JsonString:
+            return _codecs.decode_result(returns, result)
+        return decode(result) if decode else result
 
     @overload
     async def enqueue(

@@ -11,6 +11,7 @@ from google.protobuf.message import Message
 
 from .. import _codecs
 from .._errors import NoVerdict
+from .._json_string import of_result
 from .._switches import is_on
 from .._threads import post
 from .._time import ConnectTimeout, backoff, milliseconds
@@ -97,7 +98,7 @@ class Connection:
         call.task_id, call.idempotent = task.task_id, idempotent
         self.submitter.submit(call)
         try:
-            return _codecs.decoder(returns)(await call.result)
+            return _codecs.decode_result(returns, await call.result)
         except asyncio.CancelledError:
             self.submitter.cancel(call)
             raise
@@ -198,9 +199,10 @@ class Connection:
             raise _status.for_task(error, task.task_id) from None
         if outcome.HasField("failure"):
             raise failure_in(outcome)
+        is_json = outcome.result_json_string
         if outcome.HasField("result_download"):
-            return await self._download(outcome.result_download, returns)
-        return _codecs.decoder(returns)(outcome.result)
+            return await self._download(outcome.result_download, returns, is_json)
+        return _codecs.decode_result(returns, of_result(outcome.result, is_json))
 
     async def _repeat_submit(self, task: pb.SubmitRequest, idempotent: bool) -> pb.SubmitResponse:
         """Call Submit until there is an outcome, or the timeout or connect timeout has passed."""
@@ -240,21 +242,24 @@ class Connection:
         task = await self._waits.finished(task_id)
         if task.content_withheld or not task.HasField("result_blob"):
             return result_of(task, returns)
-        return await self.content(task_id, returns)
+        return await self.content(task_id, returns, is_json=task.result_json_string)
 
-    async def content(self, task_id: str, returns: Any, *, payload: bool = False) -> Any:
+    async def content(
+        self, task_id: str, returns: Any, *, payload: bool = False, is_json: bool = False
+    ) -> Any:
         """Download a task's result or payload from the blob store."""
         request = payload_pb2.PrepareDownloadRequest(task_id=task_id, payload=payload)
         method, response = "PayloadService/PrepareDownload", payload_pb2.PrepareDownloadResponse
         for renewals_left in reversed(range(RENEWALS + 1)):
             prepared = await self.unary.call(method, request, response, forever=not payload)
             try:
-                return await self._download(prepared.download, returns)
+                return await self._download(prepared.download, returns, is_json)
             except NoVerdict as error:
                 if not is_expired(error) or not renewals_left:
                     raise
 
-    async def _download(self, blob: payload_pb2.Download, returns: Any) -> Any:
+    async def _download(self, blob: payload_pb2.Download, returns: Any, is_json: bool) -> Any:
         if _codecs.is_file(returns):
             return await self._blobs.download_file(blob)
-        return _codecs.decoder(returns)(await self._blobs.download_bytes(blob))
+        data = await self._blobs.download_bytes(blob)
+        return _codecs.decode_result(returns, of_result(data, is_json))

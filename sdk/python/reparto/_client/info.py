@@ -11,6 +11,7 @@ from google.protobuf.timestamp_pb2 import Timestamp
 
 from .. import _codecs
 from .._errors import Code, NoVerdict, TaskFailed
+from .._json_string import of_result
 from ..v1 import task_pb2 as pb
 from .retry_plan import RetryPlan, plan_of
 
@@ -367,7 +368,7 @@ def result_of(task: pb.Task, returns: Any) -> Any:
     if task.content_withheld:
         message = "the task has succeeded, but you may not see its result"
         raise NoVerdict(Code.PERMISSION_DENIED, "CONTENT_WITHHELD", message, task_id=task.task_id)
-    return _codecs.decoder(returns)(task.result)
+    return _codecs.decode_result(returns, of_result(task.result, task.result_json_string))
 
 
 def failure_in(outcome: pb.StreamOutcome | pb.SubmitResponse) -> TaskFailed:

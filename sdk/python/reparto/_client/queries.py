@@ -9,7 +9,7 @@ from collections.abc import AsyncGenerator, Iterable
 from datetime import datetime
 from typing import TYPE_CHECKING, Any
 
-from .. import _codecs, _keywords
+from .. import _codecs, _json_string, _keywords
 from .._errors import NoVerdict
 from .._switches import is_on
 from .._text import quote
@@ -111,6 +111,7 @@ class _Queries(_Base):
         if fail is None and not message:
             content = _codecs.encode(result)
             request.result = content if isinstance(content, bytes) else content.read()
+            request.result_json_string = bool(_json_string.entries(result, content))
         elif isinstance(fail, str) and fail and result is None:
             request.failure.reason, request.failure.message = fail, message
         else:

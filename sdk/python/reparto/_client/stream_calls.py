@@ -7,6 +7,7 @@ import time
 from collections.abc import Iterator
 
 from .._errors import Code, NoVerdict
+from .._json_string import of_result
 from .._time import backoff, milliseconds
 from .._transport import status as _status
 from .._transport.channels import HEALTH, HEALTHY_FOR, PATIENCE
@@ -88,8 +89,7 @@ class StreamCalls:
                 if last.outcome.HasField("failure"):
                     raise failure_in(last.outcome)
                 if last.HasField("outcome"):
-                    result: bytes = last.outcome.result
-                    return result
+                    return of_result(last.outcome.result, last.outcome.result_json_string)
         raise _status.broken("the stream has ended without an outcome")
 
 

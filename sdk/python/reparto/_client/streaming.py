@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 from typing import TYPE_CHECKING, Any, TypeVar, overload
 
 from .. import _codecs, _keywords
@@ -105,7 +106,7 @@ class _Streaming(_Base):
         """
         _keywords.check(options, SubmitOptions.__annotations__, ("payload", "returns"))
         target = target_of(function)
-        decode = _codecs.decoder(result_type(returns, target.returns))
+        decode = functools.partial(_codecs.decode_result, result_type(returns, target.returns))
         content = _checked(target.encode(payload), options)
         target.complete(options, durable=False)
 

@@ -11,6 +11,7 @@ from collections import deque
 from typing import Iterator
 
 from .._errors import Code, NoVerdict
+from .._json_string import of_result
 from .._time import ConnectTimeout, backoff, milliseconds
 from .._transport import lookup as _lookup
 from .._transport import release as _release
@@ -345,7 +346,7 @@ class Session:
             if not result and outcome.HasField("failure"):
                 call.result.set_exception(failure_in(outcome))
             else:
-                call.result.set_result(result)
+                call.result.set_result(of_result(result, outcome.result_json_string))
 
     def _begin(self, limits: pb.ClientLimits) -> None:
         # At its limit the balancer stops reading, and would not see cancellations.

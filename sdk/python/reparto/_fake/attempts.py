@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from concurrent.futures import Future
 from typing import Any, cast
 
-from .. import _unfit
+from .. import _json_string, _unfit
 from .._client.client import Client
 from .._client.outgoing import ClientMiddleware
 from .._client.sync import SyncClient
@@ -208,7 +208,8 @@ class Attempt:
         if record.done:
             tasks.changed(record)
         elif isinstance(outcome, bytes):
-            task.result = outcome
+            task.result = bytes(outcome)
+            task.result_json_string = type(outcome) is _json_string.JsonString
             tasks.finish(record, pb.TASK_STATE_SUCCEEDED)
         elif waits := self._ctx._suspension():
             self._entry.failure.reason = "SUSPENDED"
@@ -269,10 +270,13 @@ def _assignment(record: Record) -> worker_pb2.AssignTask:
         attempt_remaining_ms=request.attempt_timeout.ToMilliseconds(),
         takes_output=not record.submitted or record.pipe is not None,
     )
+    if is_piped:
+        assignment.metadata.update(_json_string.entries_of_result(record.dependencies[0].task))
     for dependency in () if request.after.pipe else record.dependencies:
         done = dependency.task
         result = b"" if request.after.omit_results else done.result
-        assignment.inputs.add(
+        added = assignment.inputs.add(
             task_id=done.task_id, state=done.state, result=result, failure=done.failure
         )
+        added.result_json_string = bool(result) and done.result_json_string
     return assignment

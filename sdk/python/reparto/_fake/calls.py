@@ -53,6 +53,7 @@ class TaskService:
             raise refusal(record, "TASK_WAITING", "waits for other tasks or for its time")
         else:
             task.result, task.attempt = request.result, task.attempt + 1
+            task.result_json_string = request.result_json_string
             task.attempts.add(attempt=task.attempt, failure=request.failure)
             self._tasks.finish(record, state, request.failure)
         return pb.AnswerTaskResponse(task=task)

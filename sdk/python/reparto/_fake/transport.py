@@ -20,6 +20,7 @@ from .._client.stream_reading import Deliver
 from .._client.transport import Pages
 from .._codecs import Content
 from .._errors import Code, NoVerdict
+from .._json_string import of_result
 from .._text import quote
 from .._transport import status as _status
 from .._worker.worker import Worker
@@ -88,7 +89,8 @@ class FakeTransport:
                     elif change:
                         await _either(change, completing)
                     else:
-                        return cast(bytes, result_of(record.task, bytes))
+                        result = result_of(record.task, bytes)
+                        return of_result(result, record.task.result_json_string)
         finally:
             with self.tasks.lock:
                 self.tasks.cancel(record)

@@ -13,7 +13,7 @@ _sym_db = _symbol_database.Default()
 
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1dreparto/_proto/outcomes.proto\x12\x0ereparto.python\"4\n\x08Outcomes\x12(\n\x07\x63olumns\x18\x02 \x01(\x0b\x32\x17.reparto.python.Columns\"\xa0\x01\n\x07\x43olumns\x12\x0f\n\x07numbers\x18\x01 \x03(\x04\x12\x0f\n\x07results\x18\x03 \x03(\x0c\x12\x14\n\x07\x66\x61ilure\x18\x05 \x01(\x0cH\x00\x88\x01\x01\x12\x12\n\x05\x65rror\x18\x06 \x01(\x0cH\x01\x88\x01\x01\x12\x0f\n\x07task_id\x18\x02 \x01(\x0c\x12\x0f\n\x07\x61ttempt\x18\x07 \x01(\x05\x12\x11\n\tworker_id\x18\x08 \x01(\x0c\x42\n\n\x08_failureB\x08\n\x06_errorb\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1dreparto/_proto/outcomes.proto\x12\x0ereparto.python\"4\n\x08Outcomes\x12(\n\x07\x63olumns\x18\x02 \x01(\x0b\x32\x17.reparto.python.Columns\"\xbc\x01\n\x07\x43olumns\x12\x0f\n\x07numbers\x18\x01 \x03(\x04\x12\x0f\n\x07results\x18\x03 \x03(\x0c\x12\x14\n\x07\x66\x61ilure\x18\x05 \x01(\x0cH\x00\x88\x01\x01\x12\x12\n\x05\x65rror\x18\x06 \x01(\x0cH\x01\x88\x01\x01\x12\x1a\n\x12result_json_string\x18\t \x01(\x08\x12\x0f\n\x07task_id\x18\x02 \x01(\x0c\x12\x0f\n\x07\x61ttempt\x18\x07 \x01(\x05\x12\x11\n\tworker_id\x18\x08 \x01(\x0c\x42\n\n\x08_failureB\x08\n\x06_errorb\x06proto3')
 
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, globals())
 _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'reparto._proto.outcomes_pb2', globals())
@@ -23,5 +23,5 @@ if _descriptor._USE_C_DESCRIPTORS == False:
   _OUTCOMES._serialized_start=49
   _OUTCOMES._serialized_end=101
   _COLUMNS._serialized_start=104
-  _COLUMNS._serialized_end=264
+  _COLUMNS._serialized_end=292
 # @@protoc_insertion_point(module_scope)

@@ -46,6 +46,8 @@ def results(frame: bytes) -> Iterator[tuple[int, bytes]] | None:
     columns = Outcomes.FromString(frame).columns
     if columns.HasField("failure") or columns.HasField("error"):
         return None
+    if columns.result_json_string:  # the columns don't say which result has that mark
+        return None
     keys = columns.numbers[:]  # a slice is faster to iterate
     values = columns.results[:] or [b""] * len(keys)
     return zip(keys, values) if 0 < len(keys) == len(values) else None

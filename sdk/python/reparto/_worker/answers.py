@@ -2,6 +2,7 @@
 
 from typing import Any, Callable, Iterable, Iterator
 
+from .._json_string import JsonString
 from .._transport.wire import result_frame
 from ..v1 import worker_pb2 as pb
 from ..v1.task_pb2 import Failure
@@ -23,6 +24,8 @@ def frame_for(ctx: Context, outcome: bytes | str | Failure) -> bytes:
     fields = {field.name: value for field, value in last.ListFields()} if last else {}
     if metadata:
         fields["result_metadata"] = metadata
+    if type(outcome) is JsonString or isinstance(outcome, str) and ctx._stores_json_string:
+        fields["result_json_string"] = True
     if isinstance(outcome, str):
         return encode(task, None, result_ref=outcome, **fields)
     if not isinstance(outcome, bytes):

@@ -13,6 +13,7 @@ from typing import Any, Awaitable, Callable, Mapping
 from .. import _unfit
 from .._codecs import Content
 from .._errors import Code, NoVerdict, Retry
+from .._json_string import JsonString
 from .._threads import Threads
 from .._time import ConnectTimeout
 from .._transport.blobs import Blobs
@@ -107,6 +108,7 @@ class Executor:
 
     async def store(self, result: Content, ctx: Context) -> bytes | str:
         """Upload a result if it is large and may be uploaded. Close it if it is a file."""
+        ctx._stores_json_string = type(result) is JsonString
         if ctx._uploaded and ctx._uploaded[0] is result:
             return ctx._uploaded[1]
         least = self._least_upload(ctx)

@@ -9,6 +9,7 @@ from .. import _codecs, _unfit
 from .._client.info import State
 from .._codecs import Codec
 from .._function import Function, result_type
+from .._json_string import of_result
 from ..v1 import task_pb2 as pb
 
 T = TypeVar("T")
@@ -78,4 +79,4 @@ class Input:
         if self._file and _codecs.is_file(returns):
             return self._file.open("rb")
         content = self._file.read_bytes() if self._file else self._input.result
-        return _codecs.decoder(returns)(content)
+        return _codecs.decode_result(returns, of_result(content, self._input.result_json_string))

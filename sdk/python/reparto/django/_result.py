@@ -18,6 +18,7 @@ from .._client.info import Attempt, State, TaskInfo
 from .._client.outbox import outbox_signal
 from .._client.output_items import OutputItem
 from .._errors import RepartoError
+from .._json_string import of_result
 from .._time import Duration, seconds_left
 from . import _commit, _provisional, _signals
 from ._call import Call
@@ -91,7 +92,8 @@ class TaskResult(base.TaskResult):
 
     def answer(self, value: Any = None, *, fail: str | None = None, message: str = "") -> None:
         """Give a manual task its return value, and refresh this result; see `Client.answer`."""
-        result = None if fail and value is None else json.dumps(normalize_json(value))
+        encoded = of_result(json.dumps(normalize_json(value)).encode(), True)
+        result = None if fail and value is None else encoded
         self._arrived().client.answer(self.id, result, fail=fail, message=message)
         self.refresh()
 

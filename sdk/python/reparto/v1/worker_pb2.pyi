@@ -402,7 +402,7 @@ class Suspend(_message.Message):
     def __init__(self, children: _Optional[_Iterable[str]] = ..., any: bool = ..., sleep_name: _Optional[str] = ..., sleep_ms: _Optional[int] = ..., signal: _Optional[str] = ..., signals: _Optional[_Iterable[str]] = ..., error_type: _Optional[str] = ..., error_message: _Optional[str] = ...) -> None: ...
 
 class TaskResult(_message.Message):
-    __slots__ = ["attempt", "failed_steps", "failure", "journal", "output_items", "repeated_steps", "replaces_journal", "result", "result_metadata", "result_ref", "steps_overlapped", "suspend", "task_id", "token"]
+    __slots__ = ["attempt", "failed_steps", "failure", "journal", "output_items", "repeated_steps", "replaces_journal", "result", "result_json_string", "result_metadata", "result_ref", "steps_overlapped", "suspend", "task_id", "token"]
     class ResultMetadataEntry(_message.Message):
         __slots__ = ["key", "value"]
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -418,6 +418,7 @@ class TaskResult(_message.Message):
     REPEATED_STEPS_FIELD_NUMBER: _ClassVar[int]
     REPLACES_JOURNAL_FIELD_NUMBER: _ClassVar[int]
     RESULT_FIELD_NUMBER: _ClassVar[int]
+    RESULT_JSON_STRING_FIELD_NUMBER: _ClassVar[int]
     RESULT_METADATA_FIELD_NUMBER: _ClassVar[int]
     RESULT_REF_FIELD_NUMBER: _ClassVar[int]
     STEPS_OVERLAPPED_FIELD_NUMBER: _ClassVar[int]
@@ -432,13 +433,14 @@ class TaskResult(_message.Message):
     repeated_steps: _containers.RepeatedScalarFieldContainer[str]
     replaces_journal: bool
     result: bytes
+    result_json_string: bool
     result_metadata: _containers.ScalarMap[str, str]
     result_ref: str
     steps_overlapped: bool
     suspend: _containers.RepeatedCompositeFieldContainer[Suspend]
     task_id: str
     token: int
-    def __init__(self, task_id: _Optional[str] = ..., attempt: _Optional[int] = ..., token: _Optional[int] = ..., result: _Optional[bytes] = ..., failure: _Optional[_Union[_task_pb2.Failure, _Mapping]] = ..., result_ref: _Optional[str] = ..., suspend: _Optional[_Iterable[_Union[Suspend, _Mapping]]] = ..., output_items: _Optional[int] = ..., journal: _Optional[bytes] = ..., replaces_journal: bool = ..., steps_overlapped: bool = ..., failed_steps: _Optional[_Iterable[_Union[StepFailure, _Mapping]]] = ..., repeated_steps: _Optional[_Iterable[str]] = ..., result_metadata: _Optional[_Mapping[str, str]] = ...) -> None: ...
+    def __init__(self, task_id: _Optional[str] = ..., attempt: _Optional[int] = ..., token: _Optional[int] = ..., result: _Optional[bytes] = ..., failure: _Optional[_Union[_task_pb2.Failure, _Mapping]] = ..., result_ref: _Optional[str] = ..., result_json_string: bool = ..., suspend: _Optional[_Iterable[_Union[Suspend, _Mapping]]] = ..., output_items: _Optional[int] = ..., journal: _Optional[bytes] = ..., replaces_journal: bool = ..., steps_overlapped: bool = ..., failed_steps: _Optional[_Iterable[_Union[StepFailure, _Mapping]]] = ..., repeated_steps: _Optional[_Iterable[str]] = ..., result_metadata: _Optional[_Mapping[str, str]] = ...) -> None: ...
 
 class WorkRequest(_message.Message):
     __slots__ = ["drain", "heartbeat", "output", "pause", "progress", "register", "running_steps", "saves", "task_results"]

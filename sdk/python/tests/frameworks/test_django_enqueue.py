@@ -168,3 +168,17 @@ def test_data_migration_may_enqueue(shop, database, dependencies):
         db.execute("DELETE FROM django_migrations WHERE app = 'accounts'")
         shop.run("manage.py", "migrate")
         assert db.execute("SELECT count(*) FROM reparto_outbox.task").fetchone() == (1,)
+
+
+def test_text_that_a_task_returns_reaches_a_client_without_quotes(shop, sync):
+    shop.append("shop/tasks/jobs.py", "from django.tasks import task\n@task\ndef name(): return 'Ada'")
+    shop.start(*WORKER)
+    assert sync.run("shop.tasks.jobs.name", returns=str) == "Ada"
+    shop.shell(
+        """
+        from shop.tasks.jobs import name
+        assert name.enqueue().wait() == "Ada"
+        name.using(id="asked", manual=True).enqueue().answer("Bob")
+        """
+    )
+    assert sync.wait("asked", returns=str) == "Bob"

@@ -13,7 +13,7 @@ import {
   type TaskStep,
 } from "../gen/reparto/v1/task_pb.js";
 import type { Suspend } from "../gen/reparto/v1/worker_pb.js";
-import { MARK } from "../json-string.js";
+import { MARK, withMarkOfResult } from "../json-string.js";
 import type { Pipe } from "./pipe.js";
 
 const DAY_MS = 86_400_000;
@@ -182,10 +182,15 @@ export class Entry {
     };
     const { traceparent } = this.spec.metadata;
     const added = Object.entries(finished).map(([name, value]) => [`finished-${name}`, value]);
+    const metadata = {
+      ...(traceparent && { traceparent }),
+      ...onFinish!.metadata,
+      ...Object.fromEntries(added),
+    };
     return create(EnqueueTaskSchema, {
       taskId: `${taskId.slice(0, 104)}@finish-${digest.slice(0, 16)}`,
       function: onFinish!.function,
-      metadata: { ...(traceparent && { traceparent }), ...onFinish!.metadata, ...Object.fromEntries(added) },
+      metadata: withMarkOfResult(metadata, this.task),
       payload: result,
       backoff: this.spec.backoff,
       timeToLive: msOf(this.spec.timeToLive) > DEFAULT_LIFE_MS ? this.spec.timeToLive : undefined,

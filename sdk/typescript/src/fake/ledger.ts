@@ -117,10 +117,11 @@ export class Ledger {
   }
 
   /** A further attempt follows at once: a test should not wait for a backoff. Only a snooze waits. */
-  endAttempt(entry: Entry, { result = EMPTY, failure }: Outcome): void {
+  endAttempt(entry: Entry, { result = EMPTY, resultJsonString = false, failure }: Outcome): void {
     const { task } = entry;
     if (!failure) {
       task.result = Uint8Array.from(result);
+      task.resultJsonString = resultJsonString;
       return this.#finish(entry, TaskState.SUCCEEDED);
     }
     const snoozed = isSnooze(failure);

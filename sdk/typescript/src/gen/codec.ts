@@ -219,6 +219,7 @@ function readInput(r: Reader, end: number): task.Input {
     digest: 0n,
     endUs: 0n,
     unseen: false,
+    resultJsonString: false,
   };
   while (r.isBefore(end)) {
     const tag = r.uint32();
@@ -232,6 +233,7 @@ function readInput(r: Reader, end: number): task.Input {
       case 57: m.digest = r.fixed64(); break;
       case 64: m.endUs = r.int64(); break;
       case 72: m.unseen = r.bool(); break;
+      case 80: m.resultJsonString = r.bool(); break;
       default: r.skip(tag);
     }
   }
@@ -325,6 +327,7 @@ function readStreamOutcome(r: Reader, end: number): task.StreamOutcome {
     error: undefined,
     attempt: 0,
     workerId: "",
+    resultJsonString: false,
   };
   while (r.isBefore(end)) {
     const tag = r.uint32();
@@ -337,6 +340,7 @@ function readStreamOutcome(r: Reader, end: number): task.StreamOutcome {
       case 50: r.requireFirst(m.error); m.error = r.message(task.ErrorSchema); break;
       case 56: m.attempt = r.int32(); break;
       case 66: m.workerId = r.string(); break;
+      case 72: m.resultJsonString = r.bool(); break;
       default: r.skip(tag);
     }
   }
@@ -415,6 +419,7 @@ function readTask(r: Reader, end: number): task.Task {
     metadata: {},
     payload: NO_BYTES,
     result: NO_BYTES,
+    resultJsonString: false,
     failure: undefined,
     owner: "",
     contentWithheld: false,
@@ -471,6 +476,7 @@ function readTask(r: Reader, end: number): task.Task {
       case 114: r.entry(m.metadata); break;
       case 122: m.payload = r.bytes(); break;
       case 130: m.result = r.bytes(); break;
+      case 576: m.resultJsonString = r.bool(); break;
       case 138: r.requireFirst(m.failure); m.failure = r.message(task.FailureSchema); break;
       case 146: m.owner = r.string(); break;
       case 152: m.contentWithheld = r.bool(); break;
@@ -569,6 +575,7 @@ function writeWorkRequest(w: Writer, m: worker.WorkRequest): void {
 
 function writeTaskResult(w: Writer, m: worker.TaskResult): void {
   w.map(m.resultMetadata, 282);
+  if (m.resultJsonString !== false) w.bool(m.resultJsonString).tag(112);
   if (m.stepsOverlapped !== false) w.bool(m.stepsOverlapped).tag(104);
   for (let i = m.repeatedSteps.length - 1; i >= 0; i--) w.string(m.repeatedSteps[i]!).tag(98);
   for (let i = m.failedSteps.length - 1; i >= 0; i--) w.message(worker.StepFailureSchema, m.failedSteps[i]!).tag(90);

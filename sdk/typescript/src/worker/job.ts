@@ -107,6 +107,7 @@ export class Job {
       token,
       result,
       resultRef,
+      resultJsonString: outcome.resultJsonString ?? false,
       resultMetadata: {},
       outputItems: 0n,
       failure,
@@ -124,7 +125,10 @@ export class Job {
   }
 }
 
-export type Outcome = Partial<Pick<TaskResult, "result" | "resultRef" | "failure" | "suspend">> & LastRecord;
+export type Outcome = Partial<
+  Pick<TaskResult, "result" | "resultRef" | "resultJsonString" | "failure" | "suspend">
+> &
+  LastRecord;
 
 /** What receives the outcome and the output of a job: the pool, or in a child process its parent. */
 export interface Host {

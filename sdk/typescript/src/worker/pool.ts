@@ -414,7 +414,7 @@ function overhead({
   repeatedSteps,
 }: TaskResult): number {
   return (
-    68 +
+    70 +
     journal.length +
     sizeOfReports(failedSteps) +
     repeatedSteps.reduce((sum, name) => sum + 3 + Buffer.byteLength(name), 0) +

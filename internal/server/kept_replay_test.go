@@ -96,7 +96,7 @@ var spinningHandlers = map[string]sendingHandler{
 		if err := worker.Checkpoint(ctx, "down at", time.Now()); err != nil {
 			return err
 		}
-		return worker.Snooze(10 * time.Second)
+		return worker.Snooze(10*time.Second + time.Millisecond) // so that it never runs at the instant of a survey
 	},
 }
 

@@ -128,8 +128,8 @@ type Server struct {
 	// ContractVersions are the versions of the contract that the balancer serves, such as
 	// "reparto.v1".
 	ContractVersions []string `json:"contract_versions"`
-	// Features are the names of the options that the balancer and all that share its store
-	// know, and of their release, such as "0.12".
+	// Features are the names of the releases whose contract the balancer and all that share its store
+	// know, such as "0.12".
 	Features []string `json:"features"`
 	// ID identifies one run of the balancer; it changes when the balancer restarts.
 	ID       string        `json:"server_id"`

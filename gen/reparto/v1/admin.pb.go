@@ -4789,8 +4789,6 @@ type GetServerInfoResponse struct {
 	// that release. A balancer ignores fields that it does not know. So a client or worker looks for the name of its own
 	// release once for each connection, and sends no task and no `register` without it: the SDKs fail with
 	// FEATURE_MISSING. In a rolling upgrade, the name appears when the last balancer has been replaced.
-	//
-	// The other names are constant. The SDKs of 0.11.0 look for them.
 	Features []string `protobuf:"bytes,18,rep,name=features,proto3" json:"features,omitempty"`
 	// Absent if the balancer works alone, or if the caller may not observe and has not set `cluster`.
 	Coverage *Coverage `protobuf:"bytes,20,opt,name=coverage,proto3" json:"coverage,omitempty"`

@@ -172,8 +172,6 @@ type Report struct {
 	// Identifies the balancer's blob store. Empty: it has none. Balancers with the same one
 	// exchange references instead of large payloads and results.
 	Blobs string `protobuf:"bytes,5,opt,name=blobs,proto3" json:"blobs,omitempty"`
-	// Always true, for 0.11.0.
-	TakesBids bool `protobuf:"varint,6,opt,name=takes_bids,json=takesBids,proto3" json:"takes_bids,omitempty"`
 	// The longest time until the next Report, while no tasks are handed over.
 	QuietMs uint32 `protobuf:"varint,7,opt,name=quiet_ms,json=quietMs,proto3" json:"quiet_ms,omitempty"`
 	// Its workers run in its own process, so a task may have caused its death.
@@ -249,13 +247,6 @@ func (x *Report) GetBlobs() string {
 		return x.Blobs
 	}
 	return ""
-}
-
-func (x *Report) GetTakesBids() bool {
-	if x != nil {
-		return x.TakesBids
-	}
-	return false
 }
 
 func (x *Report) GetQuietMs() uint32 {
@@ -439,10 +430,7 @@ type Hello struct {
 	// The journals that the balancer holds, in a store that several balancers share. It
 	// takes over the tasks that the peer runs for an earlier holder.
 	Journals []*Journal `protobuf:"bytes,3,rep,name=journals,proto3" json:"journals,omitempty"`
-	// Always true, for 0.11.0.
-	Saves bool `protobuf:"varint,4,opt,name=saves,proto3" json:"saves,omitempty"`
-	// The names of options in reparto.v1.Ack.features. A balancer without `forward` is older than 0.11.0, and gets
-	// no answer.
+	// The names of releases, as in reparto.v1.Ack.features, and `unique`. A balancer without that name gets no answer.
 	Features []string `protobuf:"bytes,5,rep,name=features,proto3" json:"features,omitempty"`
 	// Marks the objects of its store of tasks in the blob store. The peer gives it to the results of these tasks.
 	BlobTag       string `protobuf:"bytes,6,opt,name=blob_tag,json=blobTag,proto3" json:"blob_tag,omitempty"`
@@ -499,13 +487,6 @@ func (x *Hello) GetJournals() []*Journal {
 		return x.Journals
 	}
 	return nil
-}
-
-func (x *Hello) GetSaves() bool {
-	if x != nil {
-		return x.Saves
-	}
-	return false
 }
 
 func (x *Hello) GetFeatures() []string {
@@ -3134,20 +3115,19 @@ const file_reparto_link_v1_link_proto_rawDesc = "" +
 	"\aresults\x18\x06 \x01(\v2\x18.reparto.link.v1.ResultsR\aresults\x12/\n" +
 	"\x06resume\x18\a \x01(\v2\x17.reparto.link.v1.ResumeR\x06resume\x125\n" +
 	"\bdescribe\x18\x14 \x01(\v2\x19.reparto.link.v1.DescribeR\bdescribe\x12A\n" +
-	"\fdescriptions\x18\x15 \x01(\v2\x1d.reparto.link.v1.DescriptionsR\fdescriptions\"\xc0\x02\n" +
+	"\fdescriptions\x18\x15 \x01(\v2\x1d.reparto.link.v1.DescriptionsR\fdescriptions\"\xb3\x02\n" +
 	"\x06Report\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12.\n" +
 	"\x06offers\x18\x02 \x03(\v2\x16.reparto.link.v1.OfferR\x06offers\x12\x1a\n" +
 	"\bdraining\x18\x03 \x01(\bR\bdraining\x12\x18\n" +
 	"\aleaving\x18\x04 \x01(\bR\aleaving\x12\x14\n" +
-	"\x05blobs\x18\x05 \x01(\tR\x05blobs\x12\x1d\n" +
-	"\n" +
-	"takes_bids\x18\x06 \x01(\bR\ttakesBids\x12\x19\n" +
+	"\x05blobs\x18\x05 \x01(\tR\x05blobs\x12\x19\n" +
 	"\bquiet_ms\x18\a \x01(\rR\aquietMs\x12\x1f\n" +
 	"\vshared_fate\x18\b \x01(\bR\n" +
 	"sharedFate\x12'\n" +
 	"\x0fworker_draining\x18\t \x01(\bR\x0eworkerDraining\x12\"\n" +
-	"\fdescriptions\x18\x14 \x01(\x04R\fdescriptions\"\xd1\x02\n" +
+	"\fdescriptions\x18\x14 \x01(\x04R\fdescriptionsJ\x04\b\x06\x10\aR\n" +
+	"takes_bids\"\xd1\x02\n" +
 	"\x05Offer\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\rR\x02id\x12\x1c\n" +
 	"\tfunctions\x18\x02 \x03(\tR\tfunctions\x12\x12\n" +
@@ -3162,14 +3142,13 @@ const file_reparto_link_v1_link_proto_rawDesc = "" +
 	"\x05pages\x18* \x01(\bR\x05pages\x12\x18\n" +
 	"\arepeats\x18+ \x01(\bR\arepeats\x12\x1a\n" +
 	"\bforwards\x18, \x01(\bR\bforwards\x12\x1c\n" +
-	"\texclusive\x18- \x03(\tR\texclusive\"\xc2\x01\n" +
+	"\texclusive\x18- \x03(\tR\texclusive\"\xb9\x01\n" +
 	"\x05Hello\x12\"\n" +
 	"\fconversation\x18\x01 \x01(\x04R\fconversation\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x124\n" +
-	"\bjournals\x18\x03 \x03(\v2\x18.reparto.link.v1.JournalR\bjournals\x12\x14\n" +
-	"\x05saves\x18\x04 \x01(\bR\x05saves\x12\x1a\n" +
+	"\bjournals\x18\x03 \x03(\v2\x18.reparto.link.v1.JournalR\bjournals\x12\x1a\n" +
 	"\bfeatures\x18\x05 \x03(\tR\bfeatures\x12\x19\n" +
-	"\bblob_tag\x18\x06 \x01(\tR\ablobTag\"/\n" +
+	"\bblob_tag\x18\x06 \x01(\tR\ablobTagJ\x04\b\x04\x10\x05R\x05saves\"/\n" +
 	"\aJournal\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\rR\x02id\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\rR\x05epoch\"\x91\x01\n" +

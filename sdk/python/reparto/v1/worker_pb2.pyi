@@ -8,7 +8,7 @@ from typing import ClassVar as _ClassVar, Iterable as _Iterable, Mapping as _Map
 DESCRIPTOR: _descriptor.FileDescriptor
 
 class Ack(_message.Message):
-    __slots__ = ["acknowledges_results", "claim_window_ms", "features", "heartbeat_interval_ms", "journals", "limits", "reconnect_window_ms", "saves", "server_id", "session_id", "snoozes", "worker_id"]
+    __slots__ = ["acknowledges_results", "claim_window_ms", "features", "heartbeat_interval_ms", "journals", "limits", "reconnect_window_ms", "server_id", "session_id", "worker_id"]
     ACKNOWLEDGES_RESULTS_FIELD_NUMBER: _ClassVar[int]
     CLAIM_WINDOW_MS_FIELD_NUMBER: _ClassVar[int]
     FEATURES_FIELD_NUMBER: _ClassVar[int]
@@ -16,10 +16,8 @@ class Ack(_message.Message):
     JOURNALS_FIELD_NUMBER: _ClassVar[int]
     LIMITS_FIELD_NUMBER: _ClassVar[int]
     RECONNECT_WINDOW_MS_FIELD_NUMBER: _ClassVar[int]
-    SAVES_FIELD_NUMBER: _ClassVar[int]
     SERVER_ID_FIELD_NUMBER: _ClassVar[int]
     SESSION_ID_FIELD_NUMBER: _ClassVar[int]
-    SNOOZES_FIELD_NUMBER: _ClassVar[int]
     WORKER_ID_FIELD_NUMBER: _ClassVar[int]
     acknowledges_results: bool
     claim_window_ms: int
@@ -28,12 +26,10 @@ class Ack(_message.Message):
     journals: bool
     limits: WorkerLimits
     reconnect_window_ms: int
-    saves: bool
     server_id: str
     session_id: str
-    snoozes: bool
     worker_id: str
-    def __init__(self, worker_id: _Optional[str] = ..., session_id: _Optional[str] = ..., heartbeat_interval_ms: _Optional[int] = ..., limits: _Optional[_Union[WorkerLimits, _Mapping]] = ..., server_id: _Optional[str] = ..., acknowledges_results: bool = ..., reconnect_window_ms: _Optional[int] = ..., claim_window_ms: _Optional[int] = ..., snoozes: bool = ..., saves: bool = ..., journals: bool = ..., features: _Optional[_Iterable[str]] = ...) -> None: ...
+    def __init__(self, worker_id: _Optional[str] = ..., session_id: _Optional[str] = ..., heartbeat_interval_ms: _Optional[int] = ..., limits: _Optional[_Union[WorkerLimits, _Mapping]] = ..., server_id: _Optional[str] = ..., acknowledges_results: bool = ..., reconnect_window_ms: _Optional[int] = ..., claim_window_ms: _Optional[int] = ..., journals: bool = ..., features: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class AssignTask(_message.Message):
     __slots__ = ["attempt", "attempt_remaining_ms", "counted_attempt", "enqueue_time_us", "function", "inputs", "journal", "journal_outdated", "key", "key_seed", "last_attempt", "metadata", "next_page", "owner", "payload", "payload_download", "priority", "repeat_failed", "repeat_steps", "signals", "steps", "takes_output", "takes_saves", "task_id", "time_remaining_ms", "token", "upload_result"]

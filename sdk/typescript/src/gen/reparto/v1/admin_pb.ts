@@ -2504,8 +2504,6 @@ export type GetServerInfoResponse = Message<"reparto.v1.GetServerInfoResponse"> 
    * release once for each connection, and sends no task and no `register` without it: the SDKs fail with
    * FEATURE_MISSING. In a rolling upgrade, the name appears when the last balancer has been replaced.
    *
-   * The other names are constant. The SDKs of 0.11.0 look for them.
-   *
    * @generated from field: repeated string features = 18;
    */
   features: string[];

@@ -11,18 +11,21 @@ async function ids(c: Client, filter: Filter): Promise<string[]> {
   return found;
 }
 
-test.each(["key", "owner", "state", "metadata", "countedAt"])("a change refuses an undefined %s", async (name) => {
-  const c = new FakeClient({ logger });
-  onTestFinished(() => c.close());
-  await c.enqueue("f", "1", { id: "a", key: "acme" });
-  const filter = { function: "f", [name]: undefined };
-  for (const method of ["cancelTasks", "retryTasks", "deleteTasks"] as const)
-    await expect(c[method](filter)).rejects.toThrow(`invalid ${name} undefined`);
-  await expect(c.rescheduleTasks(filter, { delay: 0 })).rejects.toThrow(`invalid ${name} undefined`);
-  expect(await ids(c, filter)).toEqual(["a"]);
-  await expect(ids(c, { key: "" })).rejects.toThrow('invalid key ""');
-  await expect(c.failureReasons({ key: "" })).rejects.toThrow('invalid key ""');
-});
+test.each(["key", "owner", "state", "metadata", "countedAt"])(
+  "a change refuses an undefined %s",
+  async (name) => {
+    const c = new FakeClient({ logger });
+    onTestFinished(() => c.close());
+    await c.enqueue("f", "1", { id: "a", key: "acme" });
+    const filter = { function: "f", [name]: undefined };
+    for (const method of ["cancelTasks", "retryTasks", "deleteTasks"] as const)
+      await expect(c[method](filter)).rejects.toThrow(`invalid ${name} undefined`);
+    await expect(c.rescheduleTasks(filter, { delay: 0 })).rejects.toThrow(`invalid ${name} undefined`);
+    expect(await ids(c, filter)).toEqual(["a"]);
+    await expect(ids(c, { key: "" })).rejects.toThrow('invalid key ""');
+    await expect(c.failureReasons({ key: "" })).rejects.toThrow('invalid key ""');
+  },
+);
 
 describe.each(["grpc", "fake"] as const)("%s", (kind) => {
   async function open(): Promise<Client> {
@@ -44,13 +47,16 @@ describe.each(["grpc", "fake"] as const)("%s", (kind) => {
     await expect(c.cancelTasks({ countedAt })).rejects.toMatchObject({ reason: "FILTER" });
   });
 
-  test.each(["retryTasks", "deleteTasks"] as const)("%s leaves a task that has ended again", async (method) => {
-    const c = await open();
-    for (const id of ["counted", "again"]) await c.cancel(await c.enqueue("f", "1", { id }));
-    const { countedAt } = await c[method]({ function: "f" }, { dryRun: true });
-    await c.retry("again");
-    await c.cancel("again");
-    expect((await c[method]({ function: "f", countedAt })).changed).toBe(1);
-    expect(await ids(c, { state: "cancelled" })).toEqual(["again"]);
-  });
+  test.each(["retryTasks", "deleteTasks"] as const)(
+    "%s leaves a task that has ended again",
+    async (method) => {
+      const c = await open();
+      for (const id of ["counted", "again"]) await c.cancel(await c.enqueue("f", "1", { id }));
+      const { countedAt } = await c[method]({ function: "f" }, { dryRun: true });
+      await c.retry("again");
+      await c.cancel("again");
+      expect((await c[method]({ function: "f", countedAt })).changed).toBe(1);
+      expect(await ids(c, { state: "cancelled" })).toEqual(["again"]);
+    },
+  );
 });

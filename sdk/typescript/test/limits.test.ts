@@ -55,7 +55,7 @@ describe.each(["grpc", "http", "fake"] as const)("%s", (kind) => {
   test("set refuses to remove what it does not name", async () => {
     const limits = await open();
     await limits.set("f", { keyOrder: "strict" }, { replace: true });
-    for (const unnamed of [{}, { rate }, { rate, keyOrder: undefined }])
+    for (const unnamed of [{}, { rate }])
       await expect(limits.set("f", unnamed)).rejects.toMatchObject({ reason: "LIMITS_NOT_NAMED" });
     expect(await limits.get("f")).toEqual({ keyOrder: "strict" });
   });
@@ -64,9 +64,10 @@ describe.each(["grpc", "http", "fake"] as const)("%s", (kind) => {
     const limits = await open();
     for (const maxRunning of [2, 2, 3]) await limits.set("f", { maxRunning, rate, keyRate: rate });
     await limits.set("f", { maxRunning: 3, rate, keyRate: null });
-    const { maxRunning, ...others } = await limits.get("f");
-    await limits.set("f", others);
-    expect([maxRunning, await limits.get("f")]).toEqual([3, { rate }]);
+    const read = await limits.get("f");
+    delete read.maxRunning;
+    await limits.set("f", read);
+    expect(await limits.get("f")).toStrictEqual({ rate });
     await limits.set("f", { ...(await limits.get("f")), rate: undefined });
     expect(await limits.get("f")).toEqual({});
   });

@@ -38,7 +38,9 @@ function updated(present: FunctionLimits, request: UpdateFunctionLimitsRequest):
   if (request.refuseUnnamed && unnamed.length > 0) {
     const problem = `the new limits of ${request.function} would remove ${unnamed.join(", ")}, which they don't name`;
     const remedy = "update the limits to keep the others, or ask to replace them all";
-    throw refusal(Code.FailedPrecondition, "LIMITS_NOT_NAMED", `${problem}: ${remedy}`, { limits: unnamed.join() });
+    throw refusal(Code.FailedPrecondition, "LIMITS_NOT_NAMED", `${problem}: ${remedy}`, {
+      limits: unnamed.join(),
+    });
   }
   if (request.limits) merge(FunctionLimitsSchema, limits, request.limits);
   return limits;

@@ -63,12 +63,6 @@ const checkRate = onlyNames<Rate>(
   { max: "did you mean count?", duration: "did you mean per?" },
 );
 
-/**
- * Marks the limits that `Limits.get` returns, which name every limit. As a property it survives a spread, and since
- * its value is `undefined`, comparisons such as `toEqual` ignore it.
- */
-export const NAMES_ALL = Symbol.for("reparto.limits.namesAll");
-
 /** Converts limits that are to replace all others. */
 export function toWire(given: LimitsUpdate): WireLimits {
   const wire = valuesToWire(given);
@@ -78,17 +72,23 @@ export function toWire(given: LimitsUpdate): WireLimits {
   return wire;
 }
 
-/** Returns the part of an UpdateFunctionLimitsRequest that changes the limits which `given` names. */
-export function toUpdate(given: LimitsUpdate): { limits: WireLimits; remove: string[] } {
+/** Returns the part of an UpdateFunctionLimitsRequest that changes the limits that `isNamed` accepts. */
+export function toUpdate(
+  given: LimitsUpdate,
+  isNamed: (name: keyof LimitsUpdate) => boolean,
+): { limits: WireLimits; remove: string[] } {
   const limits = valuesToWire(given);
-  const isNamed = (name: string) => NAMES_ALL in given || given[name as keyof LimitsUpdate] !== undefined;
-  const named = FunctionLimitsSchema.fields.filter(({ localName }) => isNamed(localName));
+  const named = FunctionLimitsSchema.fields.filter(({ localName }) =>
+    isNamed(localName as keyof LimitsUpdate),
+  );
   return { limits, remove: named.map(({ name }) => name) };
 }
 
 function valuesToWire(update: LimitsUpdate): WireLimits {
   checkLimits((update ?? null) as FunctionLimits); // without them, the call would remove all limits
-  const given: FunctionLimits = Object.fromEntries(Object.entries(update).filter(([, value]) => value !== null));
+  const given: FunctionLimits = Object.fromEntries(
+    Object.entries(update).filter(([, value]) => value !== null),
+  );
   return create(FunctionLimitsSchema, {
     maxRunning: count("maxRunning", given.maxRunning),
     rate: rateToWire("rate", given.rate),

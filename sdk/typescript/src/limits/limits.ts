@@ -8,7 +8,7 @@ import type { TypedFunction } from "../content.js";
 import { flag } from "../flag.js";
 import { AdminService, Scope } from "../gen/reparto/v1/admin_pb.js";
 import { onlyNames } from "../names.js";
-import { fromWire, NAMES_ALL, toUpdate, toWire } from "./convert.js";
+import { fromWire, toUpdate, toWire } from "./convert.js";
 import type { FunctionLimits, LimitsUpdate } from "./function-limits.js";
 
 export type Fn = string | Pick<TypedFunction<unknown, unknown>, "name">;
@@ -17,6 +17,9 @@ export interface SetLimitsOptions extends CallOptions {
   /** Remove the limits that the call does not name. Default: false. */
   replace?: boolean;
 }
+
+/** The objects that `get` has returned. They name all limits, also after a `delete` of a property. */
+const complete = new WeakSet<object>();
 
 const checkSet = onlyNames<SetLimitsOptions>("set", { signal: true, replace: true });
 
@@ -43,7 +46,7 @@ export class Limits {
    */
   async update(fn: Fn, limits: LimitsUpdate, options: CallOptions = {}): Promise<void> {
     checkNames.whole(options);
-    const request = { function: nameOf(fn), ...toUpdate(limits) };
+    const request = { function: nameOf(fn), ...toUpdate(limits, (name) => limits[name] !== undefined) };
     if (limits.scope === "balancer") request.limits.scope = Scope.BALANCER; // a keep-latest that stays needs that choice
     await this.#caller.call({ signal: options.signal, single: true }, (call) =>
       this.#service.updateFunctionLimits(request, call),
@@ -52,7 +55,8 @@ export class Limits {
 
   /**
    * Makes these the only limits of a function; see `update`. If the function has a limit that `limits` does not name,
-   * it changes nothing and rejects with LIMITS_NOT_NAMED, unless you pass `replace`. A value from `get` names all.
+   * it changes nothing and rejects with LIMITS_NOT_NAMED, unless you pass `replace`. The object from `get` names
+   * all limits. In any other, also a copy of it, a property that is `null` or `undefined` removes its limit.
    */
   async set(fn: Fn, limits: LimitsUpdate, options: SetLimitsOptions = {}): Promise<void> {
     checkSet(options);
@@ -62,7 +66,8 @@ export class Limits {
       await this.#caller.call(how, (call) => this.#service.setFunctionLimits(request, call));
       return;
     }
-    const request = { function: nameOf(fn), ...toUpdate(limits), refuseUnnamed: true };
+    const isNamed = (name: string) => complete.has(limits) || name in limits;
+    const request = { function: nameOf(fn), ...toUpdate(limits, isNamed), refuseUnnamed: true };
     await this.#caller.call(how, (call) => this.#service.updateFunctionLimits(request, call));
   }
 
@@ -73,7 +78,9 @@ export class Limits {
     const { limits } = await this.#caller.call({ signal: options.signal }, (call) =>
       this.#service.getFunctionLimits(request, call),
     );
-    return Object.assign(limits ? fromWire(limits) : {}, { [NAMES_ALL]: undefined });
+    const all = limits ? fromWire(limits) : {};
+    complete.add(all);
+    return all;
   }
 }
 

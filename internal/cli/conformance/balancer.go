@@ -36,20 +36,21 @@ type balancer struct {
 	// infos counts the answers to GetServerInfo.
 	infos int
 
-	workers     []*stream[pb.WorkRequest, pb.WorkResponse]
-	clients     []*stream[pb.SubmitStreamRequest, pb.SubmitStreamResponse]
-	enqueues    []*unary[pb.EnqueueRequest, pb.EnqueueResponse]
-	waits       []*unary[pb.WaitTaskRequest, pb.WaitTaskResponse]
-	answers     []*unary[pb.AnswerTaskRequest, pb.AnswerTaskResponse]
-	reschedules []*unary[pb.RescheduleTaskRequest, pb.RescheduleTaskResponse]
-	signals     []*unary[pb.SendSignalRequest, pb.SendSignalResponse]
-	retries     []*unary[pb.RetryTaskRequest, pb.RetryTaskResponse]
-	repairs     []*unary[pb.RepairTaskRequest, pb.RepairTaskResponse]
-	uploads     []*unary[pb.PrepareUploadRequest, pb.PrepareUploadResponse]
-	completions []*unary[pb.CompleteUploadRequest, pb.CompleteUploadResponse]
-	watches     []*watch
-	reads       []*outputRead
-	streamCalls []*streamCall
+	workers      []*stream[pb.WorkRequest, pb.WorkResponse]
+	clients      []*stream[pb.SubmitStreamRequest, pb.SubmitStreamResponse]
+	enqueues     []*unary[pb.EnqueueRequest, pb.EnqueueResponse]
+	waits        []*unary[pb.WaitTaskRequest, pb.WaitTaskResponse]
+	answers      []*unary[pb.AnswerTaskRequest, pb.AnswerTaskResponse]
+	reschedules  []*unary[pb.RescheduleTaskRequest, pb.RescheduleTaskResponse]
+	limitUpdates []*limitsUpdate
+	signals      []*unary[pb.SendSignalRequest, pb.SendSignalResponse]
+	retries      []*unary[pb.RetryTaskRequest, pb.RetryTaskResponse]
+	repairs      []*unary[pb.RepairTaskRequest, pb.RepairTaskResponse]
+	uploads      []*unary[pb.PrepareUploadRequest, pb.PrepareUploadResponse]
+	completions  []*unary[pb.CompleteUploadRequest, pb.CompleteUploadResponse]
+	watches      []*watch
+	reads        []*outputRead
+	streamCalls  []*streamCall
 }
 
 // listen starts the balancer and sets its address in x.connection.

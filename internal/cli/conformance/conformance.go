@@ -65,7 +65,7 @@ var allRows = slices.Concat(
 	cutShortRows, restartRows, blobRows, accessRows, submitRows, durableRows, graphRows, outboxRows,
 	waitRows, hungRows, outputRows, readRows, stepRows, journalRows, manualRows, uniqueRows, rescheduleRows,
 	timeoutRows, tryRows, stepNameRows, pageRows, cleanUpRows, signalRows, orderRows, lifeRows,
-	questionRows, replayRows, failedStepRows, jobRows, streamRows, releaseRows,
+	questionRows, replayRows, failedStepRows, jobRows, streamRows, limitRows, releaseRows,
 )
 
 // Select returns the rows whose names match one of the patterns, as in path.Match; without

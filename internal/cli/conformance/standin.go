@@ -65,7 +65,7 @@ func (b *balancer) features() []string {
 	return feature.Announced(feature.Number)
 }
 
-// featureAdmin is an AdminService that has only GetServerInfo.
+// featureAdmin is an AdminService that has only GetServerInfo and UpdateFunctionLimits.
 type featureAdmin struct {
 	pb.UnimplementedAdminServiceServer
 	x *scene

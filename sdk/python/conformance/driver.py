@@ -23,6 +23,7 @@ Op = dict[str, Any]
 
 FEATURES = ["steps", "journal", "manual", "unique", "reschedule", "timeouts", "tries", "step-names"]
 FEATURES += ["pages", "clean-up", "signals", "questions", "replay", "probe", "jobs", "streams"]
+FEATURES += ["limits"]
 
 releases: dict[str, Callable[[], object]] = {}
 
@@ -207,6 +208,10 @@ async def perform(client: reparto.Client, op: Op) -> Op:
         return {}
     if op["op"] == "reschedule":
         await client.reschedule(op["id"], **options(op, "delay"))
+        return {}
+    if op["op"] in ("update_limits", "set_limits"):
+        change = getattr(client, op["op"])
+        await change(op["function"], reparto.Limits(max_running=op["max_running"]))
         return {}
     function, payload = op["function"], op.get("payload", "")
     if op["op"] == "enqueue_job":

@@ -17,6 +17,7 @@ import {
   TaskFateUnknown,
   WaitTimeout,
   Worker,
+  Limits,
 } from "@reparto/sdk/node";
 import { errors, policies, runHandler } from "./handler.mjs";
 
@@ -302,6 +303,12 @@ const operations = {
     ),
   reschedule: (op) =>
     call(op, async ({ signal }) => void (await client.reschedule(op.id, { delay: op.delay_ms, signal }))),
+  update_limits: (op) =>
+    call(op, ({ signal }) =>
+      new Limits(client).update(op.function, { maxRunning: op.max_running }, { signal }),
+    ),
+  set_limits: (op) =>
+    call(op, ({ signal }) => new Limits(client).set(op.function, { maxRunning: op.max_running }, { signal })),
   chain(op) {
     const steps = [{ function: op.function, input: op.payload }, ...Array(op.steps - 1).fill(op.function)];
     return call(op, ({ id, signal }) => client.chain(steps, { id, signal }));
@@ -327,7 +334,7 @@ const operations = {
 };
 
 const features =
-  "steps journal manual unique reschedule timeouts tries step-names pages clean-up signals questions replay probe jobs streams";
+  "steps journal manual unique reschedule timeouts tries step-names pages clean-up signals questions replay probe jobs streams limits";
 emit("hello", { sdk: "TypeScript", features: features.split(" ") });
 for await (const line of createInterface({ input: process.stdin })) {
   const op = JSON.parse(line);

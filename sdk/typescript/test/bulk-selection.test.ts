@@ -19,8 +19,10 @@ test.each(["key", "owner", "state", "metadata", "countedAt"])(
     await c.enqueue("f", "1", { id: "a", key: "acme" });
     const filter = { function: "f", [name]: undefined };
     for (const method of ["cancelTasks", "retryTasks", "deleteTasks"] as const)
-      await expect(c[method](filter)).rejects.toThrow(`invalid ${name} undefined`);
-    await expect(c.rescheduleTasks(filter, { delay: 0 })).rejects.toThrow(`invalid ${name} undefined`);
+      await expect(c[method](filter)).rejects.toThrow(`the condition ${name} is undefined`);
+    await expect(c.rescheduleTasks(filter, { delay: 0 })).rejects.toThrow(
+      `the condition ${name} is undefined`,
+    );
     expect(await ids(c, filter)).toEqual(["a"]);
     await expect(ids(c, { key: "" })).rejects.toThrow('invalid key ""');
     await expect(c.failureReasons({ key: "" })).rejects.toThrow('invalid key ""');

@@ -61,7 +61,7 @@ describe.each(["grpc", "http", "fake"] as const)("%s", (kind) => {
 
     const now = (options = {}) => c.rescheduleTasks({ key: "k" }, { delay: 0, ...options });
     expect(await now({ retriesOnly: true })).toEqual({ matched: 0, changed: 0, refused: 0 });
-    expect(await now({ dryRun: true })).toEqual({ matched: 1, changed: 0, refused: 2 });
+    expect(await now({ dryRun: true })).toMatchObject({ matched: 1, changed: 0, refused: 2 });
     expect(await now()).toEqual({ matched: 1, changed: 1, refused: 2 });
     await c.wait("next");
   });

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"reparto/client"
+	"reparto/client/admin"
 	"reparto/internal/cli/conformance/script"
 )
 
@@ -43,6 +44,10 @@ func (d *driver) call(ctx context.Context, op script.Op) {
 		}
 	case "reschedule":
 		_, err = d.client.Reschedule(ctx, op.ID, client.NewTime{Delay: time.Duration(op.DelayMs) * time.Millisecond})
+	case "update_limits":
+		err = admin.New(d.client).UpdateFunctionLimits(ctx, op.Function, admin.LimitsUpdate{MaxRunning: &op.MaxRunning})
+	case "set_limits":
+		err = admin.New(d.client).SetFunctionLimits(ctx, op.Function, admin.FunctionLimits{MaxRunning: op.MaxRunning})
 	case "send":
 		_, err = d.client.Send(ctx, op.ID, client.Signal{Name: op.Signal, Value: []byte(op.Payload), ID: op.SignalID})
 	case "retry":

@@ -28,7 +28,7 @@ import (
 // features are the announced groups of rows.
 var features = []string{
 	"steps", "journal", "manual", "unique", "reschedule", "timeouts", "tries", "step-names", "pages", "clean-up", "signals",
-	"questions", "replay", "probe", "jobs", "streams",
+	"questions", "replay", "probe", "jobs", "streams", "limits",
 }
 
 type driver struct {
@@ -77,7 +77,7 @@ func (d *driver) perform(ctx context.Context, op script.Op) error {
 	case "connect":
 		return d.connect(op.Connection)
 	case "submit", "enqueue", "answer", "reschedule", "chain", "map_join", "outbox_row", "wait", "output", "send", "retry",
-		"enqueue_job", "stream":
+		"enqueue_job", "stream", "update_limits", "set_limits":
 		if d.client == nil {
 			return errors.New("there is no client: send connect first")
 		}

@@ -66,6 +66,9 @@ type Call struct {
 	DropSignal   bool     `json:"drop_signal,omitempty"`
 	DryRun       bool     `json:"dry_run,omitempty"`
 
+	// MaxRunning is the limit that update_limits and set_limits name.
+	MaxRunning int `json:"max_running,omitempty"`
+
 	// AfterPiece is what the loop of stream does after its first piece: "leave", "stall", or empty to go on.
 	AfterPiece string `json:"after_piece,omitempty"`
 

@@ -92,7 +92,7 @@ func TestHiddenStruct_HealthyTypes_Pass(t *testing.T) {
 			amount Money
 			At     time.Time
 			Done   map[string]struct{}
-		}{Log: slog.Default(), amount: Money{1}, Done: map[string]struct{}{"a": {}}},
+		}{Log: slog.Default(), cache: cache{hits: 1}, amount: Money{1}, Done: map[string]struct{}{"a": {}}},
 		&struct{ mu sync.RWMutex }{},
 	} {
 		_, err := Encode(value)

@@ -82,7 +82,9 @@ async def test_value_that_python_sends_as_a_json_string_is_marked(runs):
     assert await client.wait(await client.chain(Step(echo, ID)), returns=str) == str(ID)
 
 
-@pytest.mark.parametrize(("value", "text"), [(ID, str(ID)), ('"Bob"', '"Bob"'), ([ID], f'["{ID}"]')])
+@pytest.mark.parametrize(
+    ("value", "text"), [(ID, str(ID)), ('"Bob"', '"Bob"'), ([ID], f'["{ID}"]')]
+)
 async def test_each_reader_gets_a_result_as_it_was_returned(runs, value, text):
     called_back = asyncio.Queue()
 

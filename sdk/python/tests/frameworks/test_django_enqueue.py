@@ -171,7 +171,8 @@ def test_data_migration_may_enqueue(shop, database, dependencies):
 
 
 def test_text_that_a_task_returns_reaches_a_client_without_quotes(shop, sync):
-    shop.append("shop/tasks/jobs.py", "from django.tasks import task\n@task\ndef name(): return 'Ada'")
+    shop.append("shop/tasks/jobs.py", "from django.tasks import task")
+    shop.append("shop/tasks/jobs.py", "@task\ndef name(): return 'Ada'")
     shop.start(*WORKER)
     assert sync.run("shop.tasks.jobs.name", returns=str) == "Ada"
     shop.shell(

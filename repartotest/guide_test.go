@@ -84,7 +84,7 @@ func TestGuide_DefinitionWithPolicy_Runs(t *testing.T) {
 	handlers := Add.Handlers(add)
 	policy := worker.RetryPolicy{On: []error{os.ErrDeadlineExceeded}, Backoff: time.Second, MaxBackoff: time.Minute}
 	handlers = handlers.With(policy.Wrap)
-	b.Work(handlers, worker.Options{Slots: 16})
+	b.Work(handlers)
 	total, err := Add.Run(ctx, c, []int{1, 2, 3}, client.DurableTask{Priority: 1})
 	if total != 6 || err != nil {
 		t.Errorf("got %d, %v", total, err)

@@ -68,7 +68,7 @@ func TestFinish_InsideSynctest_WaitsOutASleep(t *testing.T) {
 func TestHourlyReport(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := repartotest.Start(t)
-		b.Work(SendMail.Handlers(sendMail), worker.Options{Slots: 16})
+		b.Work(SendMail.Handlers(sendMail))
 		err := SendMail.Schedule(t.Context(), b.Client(), Mail{To: "ada@example.com"}, typed.Schedule{Every: time.Hour})
 		if err != nil {
 			t.Fatal(err)

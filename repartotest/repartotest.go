@@ -3,7 +3,7 @@
 //
 //	func TestGreeting(t *testing.T) {
 //		b := repartotest.Start(t)
-//		b.Work(worker.Handlers{"greet": greet}, worker.Options{Slots: 16})
+//		b.Work(worker.Handlers{"greet": greet})
 //		got, err := b.Client().Submit(t.Context(), client.Task{Function: "greet", Payload: []byte("Ada")})
 //		…
 //	}

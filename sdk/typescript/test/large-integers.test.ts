@@ -8,9 +8,9 @@ import { balancer, client, logger } from "./setup.js";
 
 const ID = 1234567890123456789n;
 
-test("an integer is a bigint only if a number would print other digits, and is written back exactly", () => {
+test("an integer is a bigint only if a number would print other digits, and is written back exactly", async () => {
   const integers = fc.nat(90).chain((bits) => fc.bigInt(-(2n ** BigInt(bits)), 2n ** BigInt(bits)));
-  fc.assert(
+  await fc.assert(
     fc.property(integers, fc.string(), (n, before) => {
       const text = `{"a":${JSON.stringify(before)},"\\"${n}":[${n},"${n}"]}`;
       const expected = `${Number(n)}` === `${n}` ? Number(n) : n;
@@ -22,8 +22,8 @@ test("an integer is a bigint only if a number would print other digits, and is w
   );
 });
 
-test("all that JSON.stringify writes of numbers comes back as numbers", () => {
-  fc.assert(
+test("all that JSON.stringify writes of numbers comes back as numbers", async () => {
+  await fc.assert(
     fc.property(fc.array(fc.double({ noNaN: true, noDefaultInfinity: true })), (numbers) => {
       const text = JSON.stringify([...numbers, 2 ** 60, Date.now() * 1e6]);
       expect(parseJson(text)).toEqual(JSON.parse(text));

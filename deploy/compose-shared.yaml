@@ -158,9 +158,9 @@ configs:
           parse-resolv-conf
       frontend reparto
           .if defined(WITH_TLS)
-          bind :9090 ssl crt /tls/balancer.pem alpn http/1.1,h2 # gRPC offers only h2
+          bind :9090 tcp-ut 30s ssl crt /tls/balancer.pem alpn http/1.1,h2 # gRPC offers only h2
           .else
-          bind :9090 # HAProxy recognizes HTTP/2 by its first bytes
+          bind :9090 tcp-ut 30s # HAProxy recognizes HTTP/2 by its first bytes
           .endif
           # All but gRPC goes to the HTTP ports: JSON, Connect, gRPC-Web and the console.
           acl grpc req.hdr(content-type) -m str application/grpc

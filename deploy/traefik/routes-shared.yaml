@@ -16,6 +16,16 @@ http:
     # Each balancer has its own port for workers.
     workers1: {entryPoints: [workers1], rule: "PathPrefix(`/`)", service: balancer1}
     workers2: {entryPoints: [workers2], rule: "PathPrefix(`/`)", service: balancer2}
+    # The workers' streams, on each port. Their longer rule has priority.
+    work: {entryPoints: [clients], rule: &work "Path(`/reparto.v1.WorkerService/Work`)", service: balancers, middlewares: [keepalive]}
+    work1: {entryPoints: [workers1], rule: *work, service: balancer1, middlewares: [keepalive]}
+    work2: {entryPoints: [workers2], rule: *work, service: balancer2, middlewares: [keepalive]}
+
+  middlewares:
+    # Traefik's TCP probes reveal the death of a worker that sends no heartbeats. This header
+    # makes the balancer leave such a connection idle for them.
+    keepalive:
+      headers: {customRequestHeaders: {Reparto-Proxy-Keepalive: tcp}}
 
   services:
     balancers:

@@ -3,9 +3,9 @@ package grpcport
 import (
 	"context"
 
-	authmw "github.com/grpc-ecosystem/go-grpc-middleware/v2/interceptors/auth"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
+	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/peer"
 
 	"reparto/internal/api"
@@ -15,9 +15,8 @@ import (
 
 // shown returns the credentials of a call: its bearer token and client certificate.
 func shown(ctx context.Context) (c auth.Credentials) {
-	if token, err := authmw.AuthFromMD(ctx, "bearer"); err == nil {
-		c.Token = token
-	}
+	own := metadata.ValueFromIncomingContext(ctx, auth.Header)
+	c.Token = auth.TokenOf(own, metadata.ValueFromIncomingContext(ctx, "authorization"))
 	if p, ok := peer.FromContext(ctx); ok {
 		if info, secure := p.AuthInfo.(credentials.TLSInfo); secure && len(info.State.VerifiedChains) > 0 {
 			c.Certificate = info.State.VerifiedChains[0][0]

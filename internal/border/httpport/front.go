@@ -8,7 +8,6 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
-	"strings"
 	"sync"
 
 	"google.golang.org/grpc"
@@ -21,7 +20,6 @@ import (
 	"reparto/internal/api"
 	"reparto/internal/api/admission"
 	"reparto/internal/api/auth"
-	"reparto/internal/text/textfile"
 )
 
 // Front runs calls of the contract within the process, each on behalf of a Caller. Its
@@ -59,7 +57,7 @@ type Caller struct {
 	// TLS is the state of the caller's connection. A verified client certificate
 	// identifies the caller. Default: no TLS.
 	TLS *tls.ConnectionState
-	// Header has the credentials of the call in Authorization. Other headers, such as
+	// Header has the credentials of the call in Authorization or auth.Header. Other headers, such as
 	// cookies, never identify a caller.
 	Header http.Header
 	// Local names the principal of a caller within this process. No request sets it.
@@ -71,15 +69,16 @@ func CallerOf(r *http.Request) Caller {
 	return Caller{Remote: r.RemoteAddr, TLS: r.TLS, Header: r.Header}
 }
 
+// ownAuthorization is auth.Header as a key of http.Header.
+var ownAuthorization = http.CanonicalHeaderKey(auth.Header)
+
 // Credentials returns the caller's bearer token and client certificate.
 func (c Caller) Credentials() (shown auth.Credentials) {
 	shown.Local = c.Local
 	if c.TLS != nil && len(c.TLS.VerifiedChains) > 0 {
 		shown.Certificate = c.TLS.VerifiedChains[0][0]
 	}
-	if scheme, token, _ := strings.Cut(c.Header.Get("Authorization"), " "); strings.EqualFold(scheme, "bearer") {
-		shown.Token = strings.TrimPrefix(strings.TrimSpace(token), textfile.ByteOrderMark) // as in $(cat token)
-	}
+	shown.Token = auth.TokenOf(c.Header[ownAuthorization], c.Header["Authorization"])
 	return shown
 }
 

@@ -41,7 +41,8 @@ type names struct {
 
 func (n names) check(r *http.Request) error {
 	for name := range r.Header {
-		if (strings.HasPrefix(name, headerPrefix) || strings.HasPrefix(name, "Reparto_")) && !n.hasHeader(name) {
+		isOption := strings.HasPrefix(name, headerPrefix) || strings.HasPrefix(name, "Reparto_")
+		if isOption && name != ownAuthorization && !n.hasHeader(name) {
 			return badHeader(clip.Head(name, 100), "this request has no such header"+n.headerAdvice(name[len(headerPrefix):]))
 		}
 	}

@@ -133,7 +133,7 @@ func FuzzRequest(f *testing.F) {
 		}
 		for name, values := range req.Header {
 			switch strings.NewReplacer("_", "-", ".", "-").Replace(strings.ToLower(name)) {
-			case "authorization", "proxy-authorization", "cookie", "x-forwarded-for", "upgrade":
+			case "reparto-authorization", "proxy-authorization", "cookie", "x-forwarded-for", "upgrade":
 				t.Errorf("the server gets %s", name)
 			case "reparto-principal":
 				if len(values) != 1 || values[0] != "shop" {

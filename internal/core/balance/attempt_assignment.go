@@ -66,6 +66,16 @@ func (a *assignment) names() (taskID, function string) {
 	return "", ""
 }
 
+// TokenOf returns the token under which the session holds an attempt of a task, or 0. It looks at each assignment.
+func (ses *Session) TokenOf(taskID string, attempt int) uint64 {
+	for _, a := range ses.assignments {
+		if id, _ := a.names(); id == taskID && int(a.attempt) == attempt {
+			return a.token
+		}
+	}
+	return 0
+}
+
 // durable reports whether its task is durable, even if the task is gone.
 func (a *assignment) durable() bool {
 	if a.entry != nil {

@@ -44,6 +44,8 @@ type Registration struct {
 	StopsElsewhere bool
 	// NoPrefetch says that the worker begins each assignment at once.
 	NoPrefetch bool
+	// Liveness says how the worker shows that it is alive, until its first heartbeat.
+	Liveness Liveness
 	// Forwards says that the worker passes the calls of its functions on to HTTP servers.
 	Forwards bool
 	// Node is the name of the balancer that offers these slots, for a remote session;
@@ -57,6 +59,19 @@ type Registration struct {
 	// attempt_overdue.go.
 	Exclusive []string
 }
+
+// Liveness is how the death of a worker is noticed.
+type Liveness uint8
+
+// The kinds of Liveness.
+const (
+	// ByHeartbeats ends the session of a worker that is silent.
+	ByHeartbeats Liveness = iota
+	// ByTransport leaves that to the connection, which breaks if its pings are not answered.
+	ByTransport
+	// ByProxy is ByTransport behind a proxy that probes by TCP's keepalive, which needs an idle connection.
+	ByProxy
+)
 
 // Claim is an assignment of an earlier session.
 type Claim struct {

@@ -19,7 +19,7 @@ func TestLongestUnsent_HeartbeatFollowsATask_CountsTheTaskOnlyWhileItsBuffersAre
 			o.done(o.clock.now())
 
 			time.Sleep(2 * time.Second)
-			o.beat(o.clock.now(), time.Second)
+			o.beat(o.clock.now(), time.Second, true)
 			if !o.take(&f) || !f.Heartbeat {
 				t.Fatalf("the next frame is %+v", f)
 			}

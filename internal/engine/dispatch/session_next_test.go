@@ -51,7 +51,7 @@ func TestResultsAndNext_OtherFramesPending_ReturnsFalse(t *testing.T) {
 	for name, news := range map[string]func(d *Dispatcher, ses *session, running Ticket, c *client){
 		"a cancellation": func(d *Dispatcher, _ *session, running Ticket, c *client) { d.Abandon(c, running) },
 		"a heartbeat": func(_ *Dispatcher, ses *session, _ Ticket, _ *client) {
-			ses.beat(time.Now().Add(time.Hour), time.Second)
+			ses.beat(time.Now().Add(time.Hour), time.Second, true)
 		},
 		"a large one": func(d *Dispatcher, _ *session, _ Ticket, c *client) {
 			d.Submit(c, []Submission{{Number: 9, Task: newTask("sum", string(make([]byte, largeBytes+1)))}})

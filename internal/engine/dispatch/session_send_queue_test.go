@@ -209,7 +209,7 @@ func TestAcks_FewPending_AreSentWithNextFrame(t *testing.T) {
 		{"about as much as may wait", func(o *sendQueue) { o.putAcks([]uint64{1}, ackBatchBytes-1) }, false},
 		{"about more than may wait", func(o *sendQueue) { o.putAcks([]uint64{1}, ackBatchBytes-1); o.putAcks([]uint64{2}, 1) }, true},
 		{"with an assignment", func(o *sendQueue) { o.putAcks([]uint64{1}, 9); o.fill(1, 9) }, true},
-		{"at the next look at the session", func(o *sendQueue) { o.putAcks([]uint64{1}, 9); o.beat(now, time.Hour) }, true},
+		{"at the next look at the session", func(o *sendQueue) { o.putAcks([]uint64{1}, 9); o.beat(now, time.Hour, true) }, true},
 		{"before the worker leaves", func(o *sendQueue) { o.putAcks([]uint64{1}, 9); o.putDrain(0) }, true},
 		{"before a worker leaves that is sent away", func(o *sendQueue) { o.putAcks([]uint64{1}, 9); o.putLeave() }, true},
 		{"after it said that it would leave", func(o *sendQueue) {

@@ -126,12 +126,12 @@ func TestRefusedResult_IsAcknowledgedWhenTheFailureIsWritten(t *testing.T) {
 		gate <- struct{}{} // the result is refused
 		synctest.Wait()
 		var f Frame
-		if ses.beat(time.Now(), time.Hour); ses.take(&f) {
+		if ses.beat(time.Now(), time.Hour, true); ses.take(&f) {
 			t.Errorf("%+v is sent before the failure is written", f)
 		}
 		gate <- struct{}{}
 		synctest.Wait()
-		if ses.beat(time.Now(), time.Hour); !ses.take(&f) || len(f.Acked) != 1 {
+		if ses.beat(time.Now(), time.Hour, true); !ses.take(&f) || len(f.Acked) != 1 {
 			t.Errorf("%+v is sent after it, want the acknowledgement", f)
 		}
 		close(gate)

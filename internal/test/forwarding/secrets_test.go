@@ -50,3 +50,25 @@ func TestSecrets_HeadersAndQuery_AreInNoLog(t *testing.T) {
 		t.Error(logs)
 	}
 }
+
+func TestSecrets_Authorization_ReachesTheServerUnlessItHasOurToken(t *testing.T) {
+	file, alice := writeAuth(t)
+	made, _ := auth.NewToken()
+	open, closed := startBalancer(t, server.Options{}), startBalancer(t, server.Options{Auth: file})
+	closed.workerToken = "gpu"
+	for _, b := range []*balancer{open, closed} {
+		b.serve(func(w http.ResponseWriter, r *http.Request) {
+			fmt.Fprint(w, r.Header["Authorization"], r.Header["Reparto-Authorization"], r.Header["Reparto-Principal"])
+		})
+	}
+	const theirs, ours = "Authorization: Bearer of-the-server", "Reparto-Authorization: Bearer "
+
+	open.do("GET", "/http/llm/", "", theirs).want(t, 200, "[Bearer of-the-server] [] []")
+	open.do("GET", "/http/llm/", "", "Authorization: Basic YTpi", ours+"shop").want(t, 200, "[Basic YTpi] [] []")
+	open.do("GET", "/http/llm/", "", "Authorization: Bearer "+made).want(t, 200, "[] [] []")
+	closed.do("GET", "/http/llm/", "", theirs).want(t, 401, "")
+	closed.do("GET", "/http/llm/", "", theirs, ours+"shop").want(t, 200, "[Bearer of-the-server] [] [shop]")
+	closed.do("GET", "/http/llm/", "", "Authorization: Bearer "+alice, ours+alice).want(t, 200, "[] [] [app/alice]")
+	closed.do("GET", "/http/llm/", "", "Authorization: Bearer shop", ours+"wrong").want(t, 401, "")
+	closed.do("GET", "/v1/tasks", "", theirs, ours+"shop").want(t, 200, "")
+}

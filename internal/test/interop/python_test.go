@@ -45,14 +45,19 @@ func lastLine(b []byte) string {
 	return lines[len(lines)-1]
 }
 
-// script returns a command that runs a file in testdata.
-func script(t *testing.T, file string, args ...string) *exec.Cmd {
+func needPython(t *testing.T) string {
 	t.Helper()
 	interpreter, err := python()
 	if err != nil {
 		testkit.Missing(t, "grpcio", err)
 	}
-	cmd := exec.Command(interpreter, append([]string{filepath.Join("testdata", file)}, args...)...)
+	return interpreter
+}
+
+// script returns a command that runs a file in testdata.
+func script(t *testing.T, file string, args ...string) *exec.Cmd {
+	t.Helper()
+	cmd := exec.Command(needPython(t), append([]string{filepath.Join("testdata", file)}, args...)...)
 	cmd.Env = append(os.Environ(), "PYTHONPATH="+dir, "PYTHONDONTWRITEBYTECODE=1")
 	return cmd
 }

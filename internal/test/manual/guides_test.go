@@ -50,6 +50,7 @@ var testedElsewhere = map[string]string{
 
 	"docs/guides/http-servers.md": "internal/test/llama/llama_test.go",
 	"docs/start/installing.md":    ".ci/install",
+	"docs/start/plain-grpc.md":    "internal/test/interop/quickstart_test.go",
 }
 
 var binaries = testkit.Binaries{Programs: []string{"client"}}

@@ -20,7 +20,7 @@ func isOfConnection(name string) bool {
 // passesIn reports whether a header of a request may reach the server. name is in lower case.
 func passesIn(name string) bool {
 	switch name {
-	case "authorization", "cookie", "cookie2", "origin", "referer": // they are meant for the balancer
+	case "cookie", "cookie2", "origin", "referer": // they are meant for the balancer
 		return false
 	case "forwarded", "via", "proxy", "x-forwarded", "x-real-ip", "x-client-ip", "x-cluster-client-ip", "true-client-ip",
 		"cf-connecting-ip", "x-host", "x-rewrite-url", "x-method-override": // a server may trust them as a proxy's

@@ -129,7 +129,7 @@ func printable(v string) bool {
 // forwarded reports whether a name passes between client and service.
 func forwarded(name string) bool {
 	switch name {
-	case "", "authorization", "proxy-authorization", "user-agent", "te", "host", "content-type", "content-length", "content-encoding",
+	case "", "proxy-authorization", "user-agent", "te", "host", "content-type", "content-length", "content-encoding",
 		"connection", "proxy-connection", "keep-alive", "trailer", "transfer-encoding", "upgrade":
 		return false
 	case "grpc-retry-pushback-ms": // from the service to the client's retry policy

@@ -22,7 +22,7 @@ func TestService(t *testing.T) {
 
 func TestEncodeRequest_Keys_AreThoseOfTheContract(t *testing.T) {
 	md := map[string][]string{"a": {"1", "\n", "2"}, "b-bin": {"\xff"}, "traceparent": {"t"}}
-	for _, name := range []string{":authority", "grpc-timeout", "authorization", "user-agent", "te", "content-type", Principal, "a#3"} {
+	for _, name := range []string{":authority", "grpc-timeout", "reparto-authorization", "user-agent", "te", "content-type", Principal, "a#3"} {
 		md[name] = []string{"x"}
 	}
 	if got, want := EncodeRequest(md), (map[string]string{"rpc:a": "1", "rpc:a#2": "2", "rpc:b-bin": "/w", "traceparent": "t"}); !maps.Equal(got, want) {

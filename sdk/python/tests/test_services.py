@@ -256,7 +256,7 @@ async def test_method_sees_the_context_variables_of_its_interceptor(worker, stub
 async def test_submit_brings_only_the_metadata_that_a_call_can(worker, client, add):
     seen = []
     add(Services(worker), lambda r, context: seen.extend(context.invocation_metadata()) or r)
-    metadata = {f"rpc:{name}": "1" for name in ("a", "authorization", "host", "grpc-timeout")}
+    metadata = {f"rpc:{name}": "1" for name in ("a", "proxy-authorization", "host", "grpc-timeout")}
     async with worker:
         await client.submit("/test.Probe/Once", b"", metadata={**metadata, "rpc:b": "1\n2"})
     assert seen == [("a", "1")]

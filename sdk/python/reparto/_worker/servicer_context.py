@@ -27,7 +27,7 @@ _MAX_BYTES = 16 << 10  # of the response's metadata, and of its status
 _DETAILS = "grpc-status-details-bin"
 # Names that the balancer removes from a call, but not from the metadata of Submit.
 _NOT_FORWARDED = re.compile(
-    r"(proxy-)?(authorization|connection)|content-(type|length|encoding)|user-agent|te|host"
+    r"proxy-authorization|(proxy-)?connection|content-(type|length|encoding)|user-agent|te|host"
     r"|keep-alive|trailer|transfer-encoding|upgrade|(grpc|x-accel)-.*|reparto-(?!principal$).*"
 )
 

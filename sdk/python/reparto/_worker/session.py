@@ -70,6 +70,7 @@ class Session:
             pages=True,
             repeats=True,
             stops_elsewhere=True,
+            heartbeats=True,
             no_prefetch=not settings.prefetch,
             max_blob_bytes=settings.max_payload if takes_files else settings.max_in_memory,
         )

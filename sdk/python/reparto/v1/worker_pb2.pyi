@@ -195,7 +195,7 @@ class Receive(_message.Message):
     def __init__(self, name: _Optional[str] = ..., signal: _Optional[str] = ..., or_none: bool = ..., close_inbox: bool = ..., signals: _Optional[_Iterable[str]] = ..., timeout: _Optional[str] = ...) -> None: ...
 
 class Register(_message.Message):
-    __slots__ = ["attempt", "blobs", "build", "descriptors", "exclusive_functions", "forwards", "functions", "labels", "max_blob_bytes", "max_payload_bytes", "no_prefetch", "notes", "pages", "repeatable_functions", "repeats", "run_id", "running", "saves", "slots", "stops_elsewhere", "text", "worker_id"]
+    __slots__ = ["attempt", "blobs", "build", "descriptors", "exclusive_functions", "forwards", "functions", "heartbeats", "labels", "max_blob_bytes", "max_payload_bytes", "no_prefetch", "notes", "pages", "repeatable_functions", "repeats", "run_id", "running", "saves", "slots", "stops_elsewhere", "text", "worker_id"]
     class LabelsEntry(_message.Message):
         __slots__ = ["key", "value"]
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -210,6 +210,7 @@ class Register(_message.Message):
     EXCLUSIVE_FUNCTIONS_FIELD_NUMBER: _ClassVar[int]
     FORWARDS_FIELD_NUMBER: _ClassVar[int]
     FUNCTIONS_FIELD_NUMBER: _ClassVar[int]
+    HEARTBEATS_FIELD_NUMBER: _ClassVar[int]
     LABELS_FIELD_NUMBER: _ClassVar[int]
     MAX_BLOB_BYTES_FIELD_NUMBER: _ClassVar[int]
     MAX_PAYLOAD_BYTES_FIELD_NUMBER: _ClassVar[int]
@@ -232,6 +233,7 @@ class Register(_message.Message):
     exclusive_functions: _containers.RepeatedScalarFieldContainer[str]
     forwards: bool
     functions: _containers.RepeatedScalarFieldContainer[str]
+    heartbeats: bool
     labels: _containers.ScalarMap[str, str]
     max_blob_bytes: int
     max_payload_bytes: int
@@ -247,7 +249,7 @@ class Register(_message.Message):
     stops_elsewhere: bool
     text: bool
     worker_id: str
-    def __init__(self, worker_id: _Optional[str] = ..., functions: _Optional[_Iterable[str]] = ..., slots: _Optional[int] = ..., labels: _Optional[_Mapping[str, str]] = ..., build: _Optional[str] = ..., running: _Optional[_Iterable[_Union[RunningTask, _Mapping]]] = ..., max_payload_bytes: _Optional[int] = ..., text: bool = ..., blobs: bool = ..., max_blob_bytes: _Optional[int] = ..., descriptors: _Optional[bytes] = ..., repeatable_functions: _Optional[_Iterable[str]] = ..., run_id: _Optional[str] = ..., attempt: _Optional[int] = ..., notes: bool = ..., saves: bool = ..., stops_elsewhere: bool = ..., pages: bool = ..., repeats: bool = ..., no_prefetch: bool = ..., forwards: bool = ..., exclusive_functions: _Optional[_Iterable[str]] = ...) -> None: ...
+    def __init__(self, worker_id: _Optional[str] = ..., functions: _Optional[_Iterable[str]] = ..., slots: _Optional[int] = ..., labels: _Optional[_Mapping[str, str]] = ..., build: _Optional[str] = ..., running: _Optional[_Iterable[_Union[RunningTask, _Mapping]]] = ..., max_payload_bytes: _Optional[int] = ..., text: bool = ..., blobs: bool = ..., max_blob_bytes: _Optional[int] = ..., descriptors: _Optional[bytes] = ..., repeatable_functions: _Optional[_Iterable[str]] = ..., run_id: _Optional[str] = ..., attempt: _Optional[int] = ..., notes: bool = ..., saves: bool = ..., stops_elsewhere: bool = ..., pages: bool = ..., repeats: bool = ..., no_prefetch: bool = ..., forwards: bool = ..., exclusive_functions: _Optional[_Iterable[str]] = ..., heartbeats: bool = ...) -> None: ...
 
 class RunningStep(_message.Message):
     __slots__ = ["last_error", "name", "token", "try_number"]

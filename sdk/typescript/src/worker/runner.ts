@@ -198,6 +198,7 @@ export class Runner {
       pages: true,
       repeats: true,
       stopsElsewhere: true,
+      heartbeats: true,
       noPrefetch: capacity === this.settings.slots,
       maxPayloadBytes: maxPayload,
       maxBlobBytes: maxPayload,

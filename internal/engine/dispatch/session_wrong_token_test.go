@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-func TestResults_WithoutToken_WarnOnceAMinute(t *testing.T) {
+func TestResults_WithoutTheirToken_WarnOnceAMinute(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log bytes.Buffer
 		d := open(t, Options{Heartbeat: time.Hour, SendLimit: time.Hour, Log: slog.New(slog.NewTextHandler(&log, nil))})
@@ -28,11 +28,20 @@ func TestResults_WithoutToken_WarnOnceAMinute(t *testing.T) {
 				t.Fatalf("%d warnings, %d running; want %d, %d:\n%s",
 					warnings, running, wantWarnings, wantRunning, &log)
 			}
-			time.Sleep(tokenlessPause)
+			time.Sleep(wrongTokenPause)
 		}
 		answerTwice(0, 1, 1)
 		answerTwice(0, 2, 1)
-		answerTwice(a.Token, 2, 0) // the second is a repeat
-		answerTwice(a.Token, 2, 0) // both are late
+		answerTwice(^a.Token, 3, 1)
+		const rounded = "has rounded the token"
+		if strings.Contains(log.String(), rounded) {
+			t.Errorf("the log blames rounding:\n%s", &log)
+		}
+		answerTwice(a.Token^1, 4, 1)
+		if float64(a.Token^1) == float64(a.Token) && !strings.Contains(log.String(), rounded) {
+			t.Errorf("the log does not name the rounding:\n%s", &log)
+		}
+		answerTwice(a.Token, 4, 0) // the second is a repeat
+		answerTwice(a.Token, 4, 0) // both are late
 	})
 }

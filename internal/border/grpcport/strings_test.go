@@ -314,6 +314,7 @@ func TestStrings_OverlongInAnyRequest_AreRefused(t *testing.T) {
 	elsewhere = append(elsewhere, "Work output")                                      // see TestOutput_OverlongTexts_AreCut
 	elsewhere = append(elsewhere, "Work saves")                                       // see TestStrings_OverlongInASave_AreRefused
 	elsewhere = append(elsewhere, "AnswerTask failure")                               // cut by the same function as the failure of a worker
+	elsewhere = append(elsewhere, "UpdateFunctionLimits remove")                      // only the names of limits are accepted
 	elsewhere = append(elsewhere, notKeptOfSchedules...)
 	seen := 0
 	for _, file := range []protoreflect.FileDescriptor{pb.File_reparto_v1_task_proto, pb.File_reparto_v1_worker_proto, pb.File_reparto_v1_admin_proto, pb.File_reparto_v1_payload_proto, pb.File_reparto_v1_schedule_proto} {

@@ -31,7 +31,8 @@ def _was_counted(record: Record, wanted: pb.TaskFilter) -> bool:
 
 def changed_after_count(record: Record, wanted: pb.TaskFilter) -> bool:
     """Report whether a task has entered its state since `counted_at`, if the filter has that."""
-    return wanted.HasField("counted_at") and _changed(record) >= wanted.counted_at.ToNanoseconds()
+    counted_at = int(wanted.counted_at.ToNanoseconds())
+    return counted_at > 0 and _changed(record) >= counted_at
 
 
 def time_of_count(wanted: pb.TaskFilter) -> Timestamp:

@@ -73,7 +73,7 @@ func TestWork_EachEnd_HasItsReason(t *testing.T) {
 			w.Send(&pb.WorkRequest{Register: &pb.Register{WorkerId: "w", Slots: 1, Functions: []string{"f"}}})
 		}, dispatch.EndRefused},
 		{"comes a second time", func(w *worker, _ func()) { w.h.worker("w", 1, "f") }, dispatch.EndReplaced},
-		{"is silent", func(*worker, func()) {}, dispatch.EndSilent},
+		{"is silent", func(w *worker, _ func()) { w.Send(&pb.WorkRequest{Heartbeat: &pb.Heartbeat{}}) }, dispatch.EndSilent},
 		{"loses its balancer", func(w *worker, _ func()) { w.h.d.Close() }, dispatch.EndStopping},
 		{"leaves a balancer that stops", func(w *worker, _ func()) {
 			drained := make(chan error, 1)

@@ -232,9 +232,17 @@ func TestWork_Heartbeats_KeepSession(t *testing.T) {
 
 func TestWork_SilentWorker_IsDisconnected(t *testing.T) {
 	h := serve(t, dispatch.Options{Heartbeat: 20 * time.Millisecond}, api.Options{})
-	w := h.worker("w1", 1, "f") // it reads, but never sends
-	wants(t, w.End(), refused{codes.Aborted, "WORKER_SILENT", "", true})
-	testkit.Eventually(h.t, "the session is gone", func() bool { return h.d.Info().Sessions == 0 })
+	h.worker("plain", 1, "f")
+	promised, _ := testkit.Register(h.ctx, t, h.conn, &pb.Register{Slots: 1, Functions: []string{"f"}, Heartbeats: true})
+	var err error
+	for err == nil { // it reads, but never sends
+		_, err = promised.Recv()
+	}
+	wants(t, err, refused{codes.Aborted, "WORKER_SILENT", "", true})
+	testkit.Eventually(h.t, "only the plain worker is left", func() bool { return h.d.Info().Sessions == 1 })
+	if h.d.Workers("", "", 10)[0].WorkerID != "plain" {
+		t.Error("the worker that has promised no heartbeats is gone")
+	}
 }
 
 func TestWork_Drain_IsAcknowledged(t *testing.T) {

@@ -45,6 +45,7 @@ var (
 var withoutSurroundings = []string{
 	"internal/test/testkit/surroundings", // the package itself
 	"internal/test/testkit/systempath",   // that package imports it
+	"internal/store/file/swiss",          // applications copy this module, so it imports nothing of ours
 }
 
 // systemWithoutSurroundings returns a system on which a directory has tests that lack the import; empty if none has.

@@ -159,7 +159,7 @@ func (m *monitor) enqueue(n int, functions ...string) {
 func (m *monitor) hire(id string, alive bool, functions ...string) (assigned <-chan string, leave func()) {
 	m.t.Helper()
 	ctx, cancel := context.WithCancel(m.t.Context())
-	stream, _ := testkit.Register(ctx, m.t, m.conn, &pb.Register{WorkerId: id, Slots: 1, Functions: functions})
+	stream, _ := testkit.Register(ctx, m.t, m.conn, &pb.Register{WorkerId: id, Slots: 1, Functions: functions, Heartbeats: true})
 	given, done := make(chan string, 1<<16), make(chan struct{})
 	go func() {
 		defer close(done)

@@ -57,7 +57,7 @@ func TestQuickstart_TaskOutlastsThreeHeartbeats_RunsOnce(t *testing.T) {
 
 	out, code := run(t, inProject(interpreter, "client.py"))
 
-	if out != "HELLO\n" || code != 0 || worker.Stdout() != "begins\n" {
+	if out != "HELLO" || code != 0 || worker.Stdout() != "begins" {
 		t.Errorf("the client has ended with %d and %q; the worker has printed %q", code, out, worker.Output())
 	}
 }

@@ -40,13 +40,16 @@ func plainWorker(t *testing.T, address string) (pb.WorkerService_WorkClient, *ne
 		}
 		return conn, err
 	}
-	conn, err := grpc.NewClient("passthrough:///"+address,
+	// With a dynamic window, gRPC pings after the assignment, and the answer might find the machine dead already.
+	conn, err := grpc.NewClient("passthrough:///"+address, grpc.WithStaticStreamWindowSize(1<<20),
 		grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithContextDialer(dial))
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = conn.Close() })
-	stream, err := pb.NewWorkerServiceClient(conn).Work(t.Context())
+	ctx, cancel := context.WithTimeout(t.Context(), 2*testkit.Patience)
+	t.Cleanup(cancel)
+	stream, err := pb.NewWorkerServiceClient(conn).Work(ctx)
 	if err == nil {
 		err = stream.Send(&pb.WorkRequest{Register: &pb.Register{Functions: []string{"hold"}, Slots: 1}})
 	}

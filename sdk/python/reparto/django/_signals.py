@@ -5,15 +5,22 @@ from __future__ import annotations
 import threading
 import weakref
 from collections.abc import Callable
-from typing import TYPE_CHECKING
+from typing import Any, Protocol
 
 from .. import _codecs
 from .._client import options as _options
 from .._errors import Code, NoVerdict
 from . import _commit
 
-if TYPE_CHECKING:
-    from ._result import TaskResult
+
+class Receiver(Protocol):
+    """The `TaskResult` that gets a signal."""
+
+    @property
+    def id(self) -> str: ...
+
+    def _arrived(self) -> Any: ...
+
 
 #: The first signal that waits for a commit, by thread and task ID. Only Django keeps an entry
 #: alive, so a rollback removes it.
@@ -21,7 +28,7 @@ _deferred: weakref.WeakValueDictionary[tuple[int, str], Callable[[set[str]], Non
 _deferred = weakref.WeakValueDictionary()
 
 
-def send_on_commit(result: TaskResult, signal: str, value: object, id: str) -> None:
+def send_on_commit(result: Receiver, signal: str, value: object, id: str) -> None:
     """Refuse an invalid signal now, while the transaction can roll back, and send it later."""
     request = _options.signal_request(result.id, signal, _codecs.encode(value), id)
     key = threading.get_ident(), str(result.id)

@@ -33,6 +33,14 @@ function isOwn(symbol) {
   return file.startsWith(`${root}/src/`) && !file.startsWith(`${root}/src/gen/`);
 }
 
+/**
+ * The SDK describes the values of `Temporal` by their fields, which no user writes.
+ * @param {ts.Symbol} symbol
+ */
+function isTemporal(symbol) {
+  return symbol.name.startsWith("Temporal");
+}
+
 /** @param {ts.Symbol} member */
 function isPublic(member) {
   const declaration = member.declarations?.[0];
@@ -66,7 +74,7 @@ function describe(path, type, input, outer) {
     } else if (
       symbol &&
       !symbol.name.startsWith("__") &&
-      (!isOwn(symbol) || symbol.flags & ts.SymbolFlags.Class)
+      (!isOwn(symbol) || symbol.flags & ts.SymbolFlags.Class || isTemporal(symbol))
     ) {
       facts.add(`${path} may be ${symbol.name}`);
       const parameters = checker.getTypeArguments(/** @type {ts.TypeReference} */ (member));

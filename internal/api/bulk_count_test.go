@@ -122,3 +122,24 @@ func TestDeleteTasks_CountedAt_LeavesATaskWhoseDependentHasEndedSince(t *testing
 		h.wantIn(pb.TaskState_TASK_STATE_CANCELLED, "source dependent")
 	})
 }
+
+func TestDeleteTasks_CountedAt_LeavesARunWhoseCleanUpHasEndedSince(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := startBooking(t, "shop")
+		b.down.Store(true)
+		b.cancel()
+		filter := &pb.TaskFilter{IdPrefix: "run"}
+		dry, err := b.tasks.DeleteTasks(b.as("staff"), &pb.DeleteTasksRequest{Filter: filter, DryRun: true})
+		if err != nil || dry.GetNeeded() != 1 {
+			t.Fatalf("the dry run gives %v, %v; want the run left out", dry, err)
+		}
+		b.wantReleased(0)
+
+		filter.CountedAt = dry.GetCountedAt()
+		done, err := b.tasks.DeleteTasks(b.as("staff"), &pb.DeleteTasksRequest{Filter: filter})
+
+		if want := dry.GetMatched(); err != nil || done.GetChanged() != want {
+			t.Errorf("got %v, %v; want %d deleted", done, err, want)
+		}
+	})
+}

@@ -23,19 +23,23 @@ func byPattern(under string, get func(*task.FunctionLimits) string, set func(*ta
 }
 
 // AddFlag adds the value of a flag to given, which has the texts for Field.Set by Field.Name. A
-// flag without a value empties all its fields.
-func AddFlag(given map[string]string, flag, value string) {
+// flag without a value empties its patterns. That removes no other limit, since it may come from an unset variable.
+func AddFlag(given map[string]string, flag, value string) error {
 	value = strings.TrimSpace(value)
+	if value == "" && !takesPatterns(flag) {
+		return errors.New("it is empty: give a value, such as 0 or none to remove the limit, or leave the flag out")
+	}
 	for _, f := range Fields {
 		hasPattern := strings.Contains(value, "=")
 		switch {
 		case f.Key() != flag:
 		case f.Lines && (f.Under == "" || hasPattern || value == ""):
 			given[f.Name] += "\n" + value
-		case !f.Lines && !(hasPattern && takesPatterns(flag)):
+		case !f.Lines && value != "" && !(hasPattern && takesPatterns(flag)):
 			given[f.Name] = value
 		}
 	}
+	return nil
 }
 
 // takesPatterns reports whether a flag or a key takes lines PATTERN=VALUE.

@@ -12,7 +12,9 @@ func fromFlags(t *testing.T, flags ...string) (l task.FunctionLimits) {
 	t.Helper()
 	given := map[string]string{}
 	for flag := range slices.Chunk(flags, 2) {
-		AddFlag(given, flag[0], flag[1])
+		if err := AddFlag(given, flag[0], flag[1]); err != nil {
+			t.Fatal(err)
+		}
 	}
 	for _, f := range Fields {
 		if err := f.Set(&l, given[f.Name]); err != nil {

@@ -60,8 +60,7 @@ func newLimits() *cobra.Command {
 			continue
 		}
 		cmd.Flags().Func(part.Name, part.Usage, func(text string) error {
-			limitform.AddFlag(f.given, part.Name, text)
-			return nil
+			return limitform.AddFlag(f.given, part.Name, text)
 		})
 		if strings.HasPrefix(part.Name, limitform.DefaultPrefix) {
 			cli.NoVariable(cmd.Flags(), part.Name) // REPARTO_DEFAULT_RETENTION is the balancer's

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"iter"
 	"log/slog"
 	"maps"
 	"slices"
@@ -80,6 +81,14 @@ type bucket struct {
 	blob.Store
 	t    *testing.T
 	full atomic.Bool
+	down atomic.Bool // listings fail
+}
+
+func (b *bucket) List(ctx context.Context, after string) iter.Seq2[blob.Info, error] {
+	if b.down.Load() {
+		return func(yield func(blob.Info, error) bool) { yield(blob.Info{}, errors.New("unreachable")) }
+	}
+	return b.Store.List(ctx, after)
 }
 
 func (b *bucket) Put(ctx context.Context, key string, content io.Reader) (blob.Object, error) {
@@ -296,6 +305,20 @@ func TestClaim_MarkIsWrittenLate_StandsFromThen(t *testing.T) {
 		b.start(original.snapshot())
 		time.Sleep(standingTime - time.Millisecond) // the original looks just before
 		b.full.Store(false)
+		b.wantAfter(time.Hour, "needed")
+	})
+}
+
+func TestClaim_BlobStoreIsDownWhileTheMarkShouldStand_StandsFromThen(t *testing.T) {
+	withBucket(t, func(_ *testing.T, b *bucket) {
+		original := newTaskStore()
+		production, _ := b.start(original)
+		b.addOld("needed", production.KnownTag(), original)
+		time.Sleep(time.Second)
+		b.start(original.snapshot())
+		b.down.Store(true)
+		time.Sleep(standingTime - time.Millisecond) // the original fails to look just before
+		b.down.Store(false)
 		b.wantAfter(time.Hour, "needed")
 	})
 }

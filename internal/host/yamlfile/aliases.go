@@ -3,6 +3,7 @@ package yamlfile
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"go.yaml.in/yaml/v4"
 )
@@ -27,6 +28,10 @@ type expansion struct {
 
 // resolve replaces the aliases and merge keys below n, and returns the size of the result.
 func (e *expansion) resolve(n *yaml.Node) (size, error) {
+	// A text such as "!urgent mail" would lose its first word, and no file of ours has tags of its own.
+	if strings.HasPrefix(n.Tag, "!") && !strings.HasPrefix(n.Tag, "!!") {
+		return size{}, fmt.Errorf("line %d has a value that begins with %.40s: put it in quotes", n.Line, n.Tag)
+	}
 	total := size{1, len(n.Value)}
 	for i, child := range n.Content {
 		var s size

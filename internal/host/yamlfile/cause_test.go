@@ -29,6 +29,9 @@ func TestParse_MistakeInLineTwo_NamesItAndTheCure(t *testing.T) {
 		"k: memory:": quotes, "k: memory: # note": quotes, "k: a: b": quotes, "k: {a: memory:, b: 1}": quotes,
 		"k: *": quotes, "k: */5 * * * *": quotes, "k: *.x": quotes, "k: @daily": quotes, "k: `a`": quotes, "k: %x": quotes,
 		"k: [a, *]": quotes, "k: [a.*, *.b]": quotes, "k: {cron: * * * * *}": quotes, "*: {a: 1}": quotes, "k:\n  - *": quotes,
+		"k: !urgent mail": quotes, "k: !secret": quotes, "k: [urgent] mail": quotes, `k: "a" and "b"`: "single quotes",
+		`k: "{"a": 1}"`: "single quotes", "k: \"open\nl: \"x\"": "line 2 has no closing quote",
+		"k:\n  -name: a\n   b: 1": "line 3 has no space after its dash", "k:\n  f\n    b: 1": "line 3 has no colon",
 		"k: [::1]:9090": quotes, "k: {trace_id}/x": quotes, "k: - a": quotes, "k: |x": quotes, "k: ,a": quotes,
 	} {
 		text := "a: 1\n" + line + "\n\n# note\nz: 1\ny: 2\n"

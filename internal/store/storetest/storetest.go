@@ -209,8 +209,9 @@ func Small(id string, state task.State) *task.Record {
 	return r
 }
 
-// Untyped removes the types and steps of r's errors, which old fixtures lack.
+// Untyped removes the types and steps of r's errors, and the mark of its result, which old fixtures lack.
 func Untyped(r *task.Record) *task.Record {
+	r.Outcome.JSONString = false
 	r.Attempts[0].Failure.ErrorType, r.Attempts[0].Failure.Step = "", ""
 	if f := r.Outcome.Failure; f != nil {
 		f.ErrorType, f.Step = "", ""

@@ -57,7 +57,10 @@ func TestQuickstart_TaskOutlastsThreeHeartbeats_RunsOnce(t *testing.T) {
 
 	out, code := run(t, inProject(interpreter, "client.py"))
 
-	if out != "HELLO" || code != 0 || worker.Stdout() != "begins" {
+	if strings.TrimSpace(out) != "HELLO" || code != 0 || strings.Count(worker.Stdout(), "begins") != 1 {
 		t.Errorf("the client has ended with %d and %q; the worker has printed %q", code, out, worker.Output())
+	}
+	if out, _ := run(t, inProject(interpreter, "job.py")); strings.TrimSpace(out) != "LATER" {
+		t.Errorf("the job's program has printed %q", out)
 	}
 }

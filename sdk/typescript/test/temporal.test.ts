@@ -89,6 +89,7 @@ test("what has no fixed length or no zone is refused with the reason", async () 
   const cases: [object, string][] = [
     [{ delay: duration("P1M") }, 'invalid delay "P1M": months and years have no fixed length'],
     [{ retention: duration("P1Y") }, "no fixed length"],
+    [{ retention: duration("-P1M") }, "no fixed length"],
     [{ timeToLive: duration("-PT1H") }, "invalid timeToLive"],
     [{ delay: noon }, "invalid delay"],
     [{ runAt: noon.toPlainDateTime() }, "a Temporal.PlainDateTime has no time zone"],

@@ -1,6 +1,7 @@
 from reparto.v1 import payload_pb2 as _payload_pb2
 from reparto.v1 import task_pb2 as _task_pb2
 from google.protobuf.internal import containers as _containers
+from google.protobuf.internal import enum_type_wrapper as _enum_type_wrapper
 from google.protobuf import descriptor as _descriptor
 from google.protobuf import message as _message
 from typing import ClassVar as _ClassVar, Iterable as _Iterable, Mapping as _Mapping, Optional as _Optional, Union as _Union
@@ -195,7 +196,7 @@ class Receive(_message.Message):
     def __init__(self, name: _Optional[str] = ..., signal: _Optional[str] = ..., or_none: bool = ..., close_inbox: bool = ..., signals: _Optional[_Iterable[str]] = ..., timeout: _Optional[str] = ...) -> None: ...
 
 class Register(_message.Message):
-    __slots__ = ["attempt", "blobs", "build", "descriptors", "exclusive_functions", "forwards", "functions", "heartbeats", "labels", "max_blob_bytes", "max_payload_bytes", "no_prefetch", "notes", "pages", "repeatable_functions", "repeats", "run_id", "running", "saves", "slots", "stops_elsewhere", "text", "worker_id"]
+    __slots__ = ["attempt", "blobs", "build", "descriptors", "exclusive_functions", "forwards", "functions", "heartbeats", "labels", "max_blob_bytes", "max_payload_bytes", "no_prefetch", "notes", "pages", "relays", "repeatable_functions", "repeats", "run_id", "running", "saves", "slots", "stops_elsewhere", "text", "worker_id"]
     class LabelsEntry(_message.Message):
         __slots__ = ["key", "value"]
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -217,6 +218,7 @@ class Register(_message.Message):
     NOTES_FIELD_NUMBER: _ClassVar[int]
     NO_PREFETCH_FIELD_NUMBER: _ClassVar[int]
     PAGES_FIELD_NUMBER: _ClassVar[int]
+    RELAYS_FIELD_NUMBER: _ClassVar[int]
     REPEATABLE_FUNCTIONS_FIELD_NUMBER: _ClassVar[int]
     REPEATS_FIELD_NUMBER: _ClassVar[int]
     RUNNING_FIELD_NUMBER: _ClassVar[int]
@@ -240,6 +242,7 @@ class Register(_message.Message):
     no_prefetch: bool
     notes: bool
     pages: bool
+    relays: bool
     repeatable_functions: _containers.RepeatedScalarFieldContainer[str]
     repeats: bool
     run_id: str
@@ -249,7 +252,27 @@ class Register(_message.Message):
     stops_elsewhere: bool
     text: bool
     worker_id: str
-    def __init__(self, worker_id: _Optional[str] = ..., functions: _Optional[_Iterable[str]] = ..., slots: _Optional[int] = ..., labels: _Optional[_Mapping[str, str]] = ..., build: _Optional[str] = ..., running: _Optional[_Iterable[_Union[RunningTask, _Mapping]]] = ..., max_payload_bytes: _Optional[int] = ..., text: bool = ..., blobs: bool = ..., max_blob_bytes: _Optional[int] = ..., descriptors: _Optional[bytes] = ..., repeatable_functions: _Optional[_Iterable[str]] = ..., run_id: _Optional[str] = ..., attempt: _Optional[int] = ..., notes: bool = ..., saves: bool = ..., stops_elsewhere: bool = ..., pages: bool = ..., repeats: bool = ..., no_prefetch: bool = ..., forwards: bool = ..., exclusive_functions: _Optional[_Iterable[str]] = ..., heartbeats: bool = ...) -> None: ...
+    def __init__(self, worker_id: _Optional[str] = ..., functions: _Optional[_Iterable[str]] = ..., slots: _Optional[int] = ..., labels: _Optional[_Mapping[str, str]] = ..., build: _Optional[str] = ..., running: _Optional[_Iterable[_Union[RunningTask, _Mapping]]] = ..., max_payload_bytes: _Optional[int] = ..., text: bool = ..., blobs: bool = ..., max_blob_bytes: _Optional[int] = ..., descriptors: _Optional[bytes] = ..., repeatable_functions: _Optional[_Iterable[str]] = ..., run_id: _Optional[str] = ..., attempt: _Optional[int] = ..., notes: bool = ..., saves: bool = ..., stops_elsewhere: bool = ..., pages: bool = ..., repeats: bool = ..., no_prefetch: bool = ..., forwards: bool = ..., exclusive_functions: _Optional[_Iterable[str]] = ..., heartbeats: bool = ..., relays: bool = ...) -> None: ...
+
+class Relayed(_message.Message):
+    __slots__ = ["data", "kind", "token"]
+    class Kind(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+        __slots__ = []
+    DATA_FIELD_NUMBER: _ClassVar[int]
+    KIND_CLOSED: Relayed.Kind
+    KIND_CREDIT: Relayed.Kind
+    KIND_DATA: Relayed.Kind
+    KIND_END: Relayed.Kind
+    KIND_FIELD_NUMBER: _ClassVar[int]
+    KIND_HEAD: Relayed.Kind
+    KIND_OPENED: Relayed.Kind
+    KIND_PART: Relayed.Kind
+    KIND_UNSPECIFIED: Relayed.Kind
+    TOKEN_FIELD_NUMBER: _ClassVar[int]
+    data: bytes
+    kind: Relayed.Kind
+    token: int
+    def __init__(self, token: _Optional[int] = ..., kind: _Optional[_Union[Relayed.Kind, str]] = ..., data: _Optional[bytes] = ...) -> None: ...
 
 class RunningStep(_message.Message):
     __slots__ = ["last_error", "name", "token", "try_number"]
@@ -441,13 +464,14 @@ class TaskResult(_message.Message):
     def __init__(self, task_id: _Optional[str] = ..., attempt: _Optional[int] = ..., token: _Optional[int] = ..., result: _Optional[bytes] = ..., failure: _Optional[_Union[_task_pb2.Failure, _Mapping]] = ..., result_ref: _Optional[str] = ..., result_json_string: bool = ..., suspend: _Optional[_Iterable[_Union[Suspend, _Mapping]]] = ..., output_items: _Optional[int] = ..., journal: _Optional[bytes] = ..., replaces_journal: bool = ..., steps_overlapped: bool = ..., failed_steps: _Optional[_Iterable[_Union[StepFailure, _Mapping]]] = ..., repeated_steps: _Optional[_Iterable[str]] = ..., result_metadata: _Optional[_Mapping[str, str]] = ...) -> None: ...
 
 class WorkRequest(_message.Message):
-    __slots__ = ["drain", "heartbeat", "output", "pause", "progress", "register", "running_steps", "saves", "task_results"]
+    __slots__ = ["drain", "heartbeat", "output", "pause", "progress", "register", "relayed", "running_steps", "saves", "task_results"]
     DRAIN_FIELD_NUMBER: _ClassVar[int]
     HEARTBEAT_FIELD_NUMBER: _ClassVar[int]
     OUTPUT_FIELD_NUMBER: _ClassVar[int]
     PAUSE_FIELD_NUMBER: _ClassVar[int]
     PROGRESS_FIELD_NUMBER: _ClassVar[int]
     REGISTER_FIELD_NUMBER: _ClassVar[int]
+    RELAYED_FIELD_NUMBER: _ClassVar[int]
     RUNNING_STEPS_FIELD_NUMBER: _ClassVar[int]
     SAVES_FIELD_NUMBER: _ClassVar[int]
     TASK_RESULTS_FIELD_NUMBER: _ClassVar[int]
@@ -457,13 +481,14 @@ class WorkRequest(_message.Message):
     pause: Pause
     progress: _containers.RepeatedCompositeFieldContainer[Progress]
     register: Register
+    relayed: _containers.RepeatedCompositeFieldContainer[Relayed]
     running_steps: _containers.RepeatedCompositeFieldContainer[RunningStep]
     saves: _containers.RepeatedCompositeFieldContainer[Save]
     task_results: _containers.RepeatedCompositeFieldContainer[TaskResult]
-    def __init__(self, register: _Optional[_Union[Register, _Mapping]] = ..., task_results: _Optional[_Iterable[_Union[TaskResult, _Mapping]]] = ..., progress: _Optional[_Iterable[_Union[Progress, _Mapping]]] = ..., heartbeat: _Optional[_Union[Heartbeat, _Mapping]] = ..., drain: _Optional[_Union[Drain, _Mapping]] = ..., saves: _Optional[_Iterable[_Union[Save, _Mapping]]] = ..., output: _Optional[_Iterable[_Union[Output, _Mapping]]] = ..., running_steps: _Optional[_Iterable[_Union[RunningStep, _Mapping]]] = ..., pause: _Optional[_Union[Pause, _Mapping]] = ...) -> None: ...
+    def __init__(self, register: _Optional[_Union[Register, _Mapping]] = ..., task_results: _Optional[_Iterable[_Union[TaskResult, _Mapping]]] = ..., progress: _Optional[_Iterable[_Union[Progress, _Mapping]]] = ..., heartbeat: _Optional[_Union[Heartbeat, _Mapping]] = ..., drain: _Optional[_Union[Drain, _Mapping]] = ..., saves: _Optional[_Iterable[_Union[Save, _Mapping]]] = ..., output: _Optional[_Iterable[_Union[Output, _Mapping]]] = ..., running_steps: _Optional[_Iterable[_Union[RunningStep, _Mapping]]] = ..., pause: _Optional[_Union[Pause, _Mapping]] = ..., relayed: _Optional[_Iterable[_Union[Relayed, _Mapping]]] = ...) -> None: ...
 
 class WorkResponse(_message.Message):
-    __slots__ = ["ack", "acked_tokens", "assign_tasks", "cancel_tasks", "drain", "heartbeat", "output_acks", "saved"]
+    __slots__ = ["ack", "acked_tokens", "assign_tasks", "cancel_tasks", "drain", "heartbeat", "output_acks", "relayed", "saved"]
     ACKED_TOKENS_FIELD_NUMBER: _ClassVar[int]
     ACK_FIELD_NUMBER: _ClassVar[int]
     ASSIGN_TASKS_FIELD_NUMBER: _ClassVar[int]
@@ -471,6 +496,7 @@ class WorkResponse(_message.Message):
     DRAIN_FIELD_NUMBER: _ClassVar[int]
     HEARTBEAT_FIELD_NUMBER: _ClassVar[int]
     OUTPUT_ACKS_FIELD_NUMBER: _ClassVar[int]
+    RELAYED_FIELD_NUMBER: _ClassVar[int]
     SAVED_FIELD_NUMBER: _ClassVar[int]
     ack: Ack
     acked_tokens: _containers.RepeatedScalarFieldContainer[int]
@@ -479,8 +505,9 @@ class WorkResponse(_message.Message):
     drain: Drain
     heartbeat: Heartbeat
     output_acks: _containers.RepeatedCompositeFieldContainer[OutputAck]
+    relayed: _containers.RepeatedCompositeFieldContainer[Relayed]
     saved: _containers.RepeatedCompositeFieldContainer[Saved]
-    def __init__(self, ack: _Optional[_Union[Ack, _Mapping]] = ..., assign_tasks: _Optional[_Iterable[_Union[AssignTask, _Mapping]]] = ..., cancel_tasks: _Optional[_Iterable[_Union[CancelTask, _Mapping]]] = ..., heartbeat: _Optional[_Union[Heartbeat, _Mapping]] = ..., drain: _Optional[_Union[Drain, _Mapping]] = ..., acked_tokens: _Optional[_Iterable[int]] = ..., saved: _Optional[_Iterable[_Union[Saved, _Mapping]]] = ..., output_acks: _Optional[_Iterable[_Union[OutputAck, _Mapping]]] = ...) -> None: ...
+    def __init__(self, ack: _Optional[_Union[Ack, _Mapping]] = ..., assign_tasks: _Optional[_Iterable[_Union[AssignTask, _Mapping]]] = ..., cancel_tasks: _Optional[_Iterable[_Union[CancelTask, _Mapping]]] = ..., heartbeat: _Optional[_Union[Heartbeat, _Mapping]] = ..., drain: _Optional[_Union[Drain, _Mapping]] = ..., acked_tokens: _Optional[_Iterable[int]] = ..., saved: _Optional[_Iterable[_Union[Saved, _Mapping]]] = ..., output_acks: _Optional[_Iterable[_Union[OutputAck, _Mapping]]] = ..., relayed: _Optional[_Iterable[_Union[Relayed, _Mapping]]] = ...) -> None: ...
 
 class WorkerLimits(_message.Message):
     __slots__ = ["max_frame_tasks", "max_message_bytes", "max_payload_bytes", "min_blob_bytes"]

@@ -53,6 +53,7 @@ function readWorkResponse(r: Reader, end: number): worker.WorkResponse {
     ackedTokens: [],
     saved: [],
     outputAcks: [],
+    relayed: [],
   };
   while (r.isBefore(end)) {
     const tag = r.uint32();
@@ -66,6 +67,7 @@ function readWorkResponse(r: Reader, end: number): worker.WorkResponse {
       case 50: for (const listEnd = r.end(); r.isBefore(listEnd); ) m.ackedTokens.push(r.fixed64()); break;
       case 58: m.saved.push(readSaved(r, r.end())); break;
       case 66: m.outputAcks.push(readOutputAck(r, r.end())); break;
+      case 74: m.relayed.push(r.message(worker.RelayedSchema)); break;
       default: r.skip(tag);
     }
   }
@@ -562,6 +564,7 @@ function readTimestamp(r: Reader, end: number): wkt.Timestamp {
 }
 
 function writeWorkRequest(w: Writer, m: worker.WorkRequest): void {
+  for (let i = m.relayed.length - 1; i >= 0; i--) w.message(worker.RelayedSchema, m.relayed[i]!).tag(82);
   if (m.pause !== undefined) w.message(worker.PauseSchema, m.pause).tag(74);
   for (let i = m.runningSteps.length - 1; i >= 0; i--) w.message(worker.RunningStepSchema, m.runningSteps[i]!).tag(66);
   for (let i = m.output.length - 1; i >= 0; i--) { const { size } = w; writeOutput(w, m.output[i]!); w.lengthSince(size).tag(58); }

@@ -1,0 +1,3 @@
+package relay
+
+import _ "reparto/internal/test/testkit/surroundings" // the same on every machine

@@ -6,6 +6,7 @@ import (
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/api/admission"
 	"reparto/internal/core/task"
+	"reparto/internal/wire/method"
 )
 
 // maxTraceParent is more than any valid traceparent has, in bytes.
@@ -17,6 +18,9 @@ func callbackFromWire(f *pb.EnqueueTask) (*task.Callback, error) {
 	c := &task.Callback{Function: f.GetOnFinish().GetFunction(), Metadata: f.GetOnFinish().GetMetadata()}
 	if err := c.Check(); err != nil {
 		return nil, Refuse(err)
+	}
+	if method.IsRoute(c.Function) {
+		return nil, routeAsFunction("on_finish.function", c.Function)
 	}
 	// The task's own metadata may be only on disk when it finishes.
 	if trace := f.GetMetadata()[task.TraceParent]; trace != "" && len(trace) <= maxTraceParent {

@@ -11,6 +11,7 @@ import (
 	"reparto/internal/core/task"
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/text/clip"
+	"reparto/internal/wire/method"
 	"reparto/internal/wire/remedy"
 )
 
@@ -83,6 +84,9 @@ func (l *limits) content(t *task.Task, f taskFields, asText bool, attempts int) 
 	t.MaxAttempts, t.Priority = int(f.GetMaxAttempts()), int(f.GetPriority())
 	if err := task.CheckFunction(t.Function); err != nil {
 		return Refuse(err)
+	}
+	if method.IsRoute(t.Function) {
+		return routeAsFunction("function", t.Function)
 	}
 	if t.Key = f.GetKey(); t.Key != "" {
 		if err := task.CheckKey(t.Key); err != nil {
@@ -198,6 +202,7 @@ func RegistrationFromWire(r *pb.Register, address string) dispatch.Registration 
 		MaxBlob: int(max(r.GetMaxBlobBytes(), 0)), Repeatable: r.GetRepeatableFunctions(), NoPrefetch: r.GetNoPrefetch(),
 		Exclusive:      r.GetExclusiveFunctions(),
 		Forwards:       r.GetForwards(),
+		Relays:         r.GetRelays(),
 		RegistrationID: dispatch.RegistrationID{Process: r.GetRunId(), Number: r.GetAttempt()},
 	}
 	for _, t := range r.GetRunning() {

@@ -59,6 +59,8 @@ func absence(pool *dispatch.PoolFacts) []any {
 	switch {
 	case pool.WorkersPaused:
 		return []any{"workers_paused", true}
+	case pool.LacksRelay:
+		return []any{"lacks_relay", true}
 	case forward.IsFunction(pool.Function):
 		return []any{"server", strings.TrimPrefix(pool.Function, forward.Prefix)}
 	}

@@ -135,7 +135,7 @@ func choice[T ~int32](name, usage string, choices []string, at func(*task.Functi
 
 // Check returns a *task.InvalidError unless a function can have these limits.
 func Check(function string, l *task.FunctionLimits) error {
-	if _, isMethod := method.Service(function); isMethod && l.ClusterWide() {
+	if _, isMethod := method.ServiceOf(function); isMethod && l.ClusterWide() {
 		return &task.InvalidError{Field: "limits", Problem: "keep-first, scope, key_order and key_debounce need tasks that are stored, and calls of a gRPC method or an HTTP server are not; remove them"}
 	}
 	return cmp.Or(task.CheckFunction(function), l.Check())

@@ -76,8 +76,10 @@ const (
 	esCommonCauses = "{{if .timed_out}}a qué espera el código, el plazo, y si los trabajadores tienen demasiadas plazas" +
 		"{{else}}el código, los servicios que usa, y los datos{{end}}"
 	esNoWorker = "{{if .workers_paused}}los trabajadores de {{.function}} están en pausa" +
+		"{{else if .lacks_relay}}ningún trabajador de este balanceador acepta los flujos de {{.function}}" +
 		"{{else}}ningún trabajador ofrece {{.function}}{{end}}"
 	esBringWorker = "{{if .workers_paused}}vea en sus registros por qué no están listos sus servidores" +
+		"{{else if .lacks_relay}}conecte a cada balanceador un trabajador que sirva flujos, pues estos no cruzan el enlace" +
 		"{{else if .server}}arranque un trabajador con --forward {{.server}}=URL{{else}}"
 	esWaiting = "; tareas en espera: {{.count}}, la más antigua desde hace {{.waited}}"
 )

@@ -49,7 +49,7 @@ func (s *Server) methodHandler(interceptors []grpc.UnaryServerInterceptor) grpc.
 			return api.UnknownMethod(name)
 		}
 		resp, err := handle(stream.Context(), stream)
-		if err != nil {
+		if err != nil || resp == (*wire.Raw)(nil) {
 			return err
 		}
 		return stream.SendMsg(resp)
@@ -64,12 +64,16 @@ func (s *Server) albHealth() error {
 	return api.UnknownMethod(api.ALBHealthCheck)
 }
 
-// callMethod reads the request of an admitted call, and returns its response.
+// callMethod reads the request of an admitted call, and returns its response. That is nil for a relayed call,
+// which has sent its messages.
 func (s *Server) callMethod(ctx context.Context, stream grpc.ServerStream) (*wire.Raw, error) {
 	var c api.MethodCall
 	c.Method, _ = grpc.Method(ctx)
 	if err := s.services.CheckMethod(ctx, c.Method); err != nil {
 		return nil, err
+	}
+	if s.services.IsRelayed(c.Method) {
+		return nil, s.relayMethod(ctx, c.Method, stream)
 	}
 	if err := receiveOne(stream, (*wire.Raw)(&c.Request)); err != nil {
 		return nil, err
@@ -90,7 +94,7 @@ func receiveOne(stream grpc.ServerStream, m *wire.Raw) error {
 		}
 	}
 	if err == nil || err == io.EOF {
-		return api.NewRefusal(codes.Unimplemented, reason.NotUnary, "the methods of workers are unary: send exactly one message")
+		return api.NewRefusal(codes.Unimplemented, reason.NotUnary, "a worker offers this method as a unary one: send exactly one message")
 	}
 	return err
 }

@@ -32,6 +32,8 @@ type Options struct {
 	// AwaitClaimed delays a registration until the backend has the tasks that it claims. An error refuses the
 	// registration. Default: there is no delay.
 	AwaitClaimed func(context.Context, []dispatch.Claim) error
+	// DrainTimeout is how long the context of Drain lasts. From then on, no relayed call stays open for longer.
+	DrainTimeout time.Duration
 	// MinPing is the shortest interval at which a peer may send pings. A peer that sends
 	// them more often is disconnected.
 	MinPing time.Duration
@@ -68,6 +70,7 @@ func DefaultOptions() Options {
 	return Options{
 		MaxInFlight: 65536, MaxOutbox: 256 << 20, Window: 1 << 20, Workers: 1024, MaxStreams: 16384, MaxDescriptorBytes: 16 << 20,
 		RegisterLimit: 10 * time.Second, HandshakeLimit: 10 * time.Second, MinPing: 10 * time.Second,
+		DrainTimeout: 30 * time.Second,
 	}
 }
 
@@ -81,6 +84,7 @@ func (o Options) withDefaults() Options {
 	orDefault(&o.MaxDescriptorBytes, d.MaxDescriptorBytes)
 	orDefault(&o.RegisterLimit, d.RegisterLimit)
 	orDefault(&o.HandshakeLimit, d.HandshakeLimit)
+	orDefault(&o.DrainTimeout, d.DrainTimeout)
 	orDefault(&o.MinPing, d.MinPing)
 	if o.Log == nil {
 		o.Log = slog.New(slog.DiscardHandler)

@@ -36,9 +36,13 @@ func withSender(service any, stream grpc.ServerStream, info *grpc.StreamServerIn
 	if !strings.HasPrefix(info.FullMethod, "/reparto.v1.") {
 		return next(service, stream)
 	}
+	return next(service, newSender(stream))
+}
+
+func newSender(stream grpc.ServerStream) *sender {
 	s := &sender{ServerStream: stream}
 	s.ctx = context.WithValue(stream.Context(), senderKey{}, s)
-	return next(service, s)
+	return s
 }
 
 // onProgress makes gRPC's writer call moved whenever bytes of the stream leave, also between two sends and after the

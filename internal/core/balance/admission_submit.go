@@ -32,7 +32,7 @@ func (s *State) Submit(now time.Time, t *task.Task) (_ Ref, joined bool, _ error
 	if err := s.admission.keepFirst(f, t); err != nil {
 		return Ref{}, false, err
 	}
-	awaitsWorker := t.FailFast && !s.Offered(t.Function)
+	awaitsWorker := t.FailFast && !f.hasWorkerFor(t)
 	if awaitsWorker && !now.Before(s.sessions.expected.until) {
 		return Ref{}, false, s.Pools.refused(now, t, f, ErrNoWorker)
 	}
@@ -113,7 +113,7 @@ func (s *State) sessionInTurn(f *function, t *task.Task) *Session {
 	if f == nil || f.paused || f.loading {
 		return nil
 	}
-	if f.ring.Selective() || t.BringsInputs() {
+	if f.ring.Selective() || t.BringsInputs() || t.Relayed {
 		return s.freeSessionFor(f, t, sizeOf(t))
 	}
 	ses := f.ring.Next(ring.Request{Key: firstKey(t)})

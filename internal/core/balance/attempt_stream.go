@@ -38,7 +38,8 @@ func (e *entry) mayHaveServedCaller() bool {
 
 // hasNotBegun reports whether the worker promises with f that the running attempt had no effect.
 func (e *entry) hasNotBegun(f *task.Failure) bool {
-	return f.Reason == task.ReasonNotBegun && e.task.Stream == task.StreamAwaited
+	mayReturn := e.task.Stream == task.StreamAwaited || e.task.CallsMethod && e.d == nil
+	return f.Reason == task.ReasonNotBegun && mayReturn
 }
 
 // afterFirstPiece says why a task with task.StreamBegun ends.

@@ -14,8 +14,16 @@ import (
 
 // hasMaxWait reports whether MaxWait applies to e.
 func (e *entry) hasMaxWait() bool {
-	l := e.fn.queue.limits
-	return l != nil && l.MaxWait > 0 && e.hasNeverBegun() && e.isCall()
+	return e.maxWait() > 0 && e.hasNeverBegun() && e.isCall()
+}
+
+// maxWait returns the MaxWait of e's function, or Options.RelayWait if that applies and is shorter; 0: none.
+func (e *entry) maxWait() time.Duration {
+	limit := e.fn.maxWait()
+	if e.task.HasNoTimeLimit && (limit == 0 || e.fn.relayWait < limit) {
+		return e.fn.relayWait
+	}
+	return limit
 }
 
 // maxWaitEnd returns when a call ends unless it has an attempt by then; zero unless it hasMaxWait.
@@ -23,7 +31,7 @@ func (e *entry) maxWaitEnd() time.Time {
 	if !e.hasMaxWait() {
 		return time.Time{}
 	}
-	return e.waitsSince().Add(e.fn.queue.limits.MaxWait)
+	return e.waitsSince().Add(e.maxWait())
 }
 
 // waitsSince returns when a call was first ready to run.
@@ -43,7 +51,8 @@ func (e *entry) waitedTooLong(now time.Time) bool {
 
 // endLongWait ends a call that has waitedTooLong.
 func (s *State) endLongWait(now time.Time, e *entry) {
-	f, limit := e.fn, e.fn.queue.limits.MaxWait
+	f, limit := e.fn, e.maxWait()
+	isMaxWait := limit == f.maxWait()
 	cure := "try again later"
 	switch {
 	case f.paused:
@@ -52,9 +61,15 @@ func (s *State) endLongWait(now time.Time, e *entry) {
 		cure = "its workers have paused"
 	case f.ring.Active() == 0:
 		cure = "no worker offers the function"
+	case f.lacksRelay():
+		cure = f.relayProblem()
 	}
 	message := fmt.Sprintf("the call has not started within %v, the max-wait of function %s: %s", limit, f.name, cure)
-	failure := &task.Failure{Reason: task.ReasonTaskExpired, Message: message, Retry: true}
+	if !isMaxWait {
+		message = fmt.Sprintf("the call of %s has not started within %v, the balancer's default timeout: %s",
+			f.name, limit, cure)
+	}
+	failure := &task.Failure{Reason: task.ReasonTaskExpired, Message: message, Retry: isMaxWait}
 	s.finish(now, e, task.Outcome{State: task.Expired, Failure: failure}, task.CancelDeadline)
 }
 

@@ -17,6 +17,8 @@ type PoolFacts struct {
 	Queue    QueueFacts
 	// WorkersPaused says that no worker takes its tasks, and some have paused.
 	WorkersPaused bool
+	// LacksRelay says that it is a route with workers, of which none can take its relayed calls.
+	LacksRelay bool
 
 	// Unserved says that it has lost calls lately, and is still paused or without a worker.
 	Unserved bool
@@ -129,7 +131,7 @@ func (p *Pools) factsOf(now time.Time, f *function) PoolFacts {
 	t := &f.pool.troubles
 	facts := PoolFacts{Function: f.name, Paused: f.paused, Queue: f.queueFacts(now)}
 	facts.FailingWorkers, facts.Failing = p.failingOf(now, f)
-	facts.WorkersPaused = f.workersHavePaused()
+	facts.WorkersPaused, facts.LacksRelay = f.workersHavePaused(), f.lacksRelay()
 	if f.isUnserved() {
 		facts.Unserved = t.unserved.isOn(now)
 		return facts

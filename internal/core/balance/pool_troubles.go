@@ -105,7 +105,7 @@ func (t *poolTroubles) refusedByLimit(now time.Time) {
 	t.refusing.last(now, shortestEpisode)
 }
 
-func (f *function) isUnserved() bool { return f.paused || f.ring.Active() == 0 }
+func (f *function) isUnserved() bool { return f.paused || f.ring.Active() == 0 || f.lacksRelay() }
 
 // isOverloaded reports whether an overload has cost calls lately, and nothing shows that it is over.
 func (f *function) isOverloaded(now time.Time) bool {

@@ -40,6 +40,8 @@ type Registration struct {
 	Pages bool
 	// Repeats says that the worker reports failed steps, and can apply a task.Repeat. It needs Saves.
 	Repeats bool
+	// Relays says that the worker takes calls with task.Task.Relayed. A remote session never does.
+	Relays bool
 	// StopsElsewhere says that the worker stops and answers assignments of its other sessions.
 	StopsElsewhere bool
 	// NoPrefetch says that the worker begins each assignment at once.

@@ -38,7 +38,7 @@ func (s *State) endExpecting(now time.Time) {
 // lacksWorker reports whether e is a FailFast task that never ran, and whose function has
 // no worker.
 func (e *entry) lacksWorker() bool {
-	return e.task.FailFast && e.d == nil && e.state == task.Queued && e.attempt == 0 && e.fn.ring.Active() == 0
+	return e.task.FailFast && e.d == nil && e.state == task.Queued && e.attempt == 0 && !e.fn.hasWorkerFor(&e.task)
 }
 
 func noWorker() task.Outcome {

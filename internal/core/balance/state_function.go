@@ -25,6 +25,8 @@ type function struct {
 	paused  bool
 	loading bool // see State.SetLoading
 
+	// relayWait is Options.RelayWait.
+	relayWait time.Duration
 	// fitWaitEnds is until when a task that is too large for all sessions waits for one that accepts it.
 	fitWaitEnds time.Time
 	// handoverAt is when a task may go to a remote session. It is zero unless Handovers lists the function.
@@ -52,6 +54,7 @@ func (s *State) function(name string) *function {
 	f := s.functions[name]
 	if f == nil {
 		f = &function{name: name, queue: fairQueue{maxKeys: &s.opt.MaxKeys, allKeys: &s.counts.keys}}
+		f.relayWait = s.opt.RelayWait
 		inUse := func(other string) bool { return s.functions[other] != nil }
 		f.measure = s.measures.For(name, s.opt.MaxMeasured, inUse)
 		f.pool.hadWorkers = s.Pools.former.take(name)

@@ -15,7 +15,7 @@ const (
 )
 
 // ReasonNotBegun is the failure by which a worker promises that its attempt had no effect. It returns a task with
-// StreamAwaited to its place in the queue, even if that is AtMostOnce.
+// StreamAwaited or CallsMethod to its place in the queue, even if that is AtMostOnce.
 const ReasonNotBegun = string(reason.NotBegun)
 
 // RunAtMostOnce allows no attempt after one that may have begun.

@@ -12,6 +12,8 @@ import (
 type PieceWaiter interface {
 	// Pipe returns the pipe for the task's output, or nil if it does not stream. It must neither block nor call the Dispatcher.
 	Pipe() *output.Pipe
+	// IsCutOff reports whether the balancer ends the call, although its caller has not left.
+	IsCutOff() bool
 }
 
 // errStoredCall refuses a call that streams, since the pieces of a stored task go to the store.
@@ -58,11 +60,10 @@ func (s *session) passToCaller(o Output, brake *Brake) bool {
 	return true
 }
 
-// abandonReason returns why the tasks of a waiter that withdraws are cancelled. The caller of a broken pipe has not
-// left: the balancer has cut it off.
+// abandonReason returns why the tasks of a waiter that withdraws are cancelled.
 func abandonReason(w Waiter) string {
 	streamed, mayStream := w.(PieceWaiter)
-	if mayStream && streamed.Pipe() != nil && streamed.Pipe().Err() != nil {
+	if mayStream && streamed.IsCutOff() {
 		return task.ReasonCancelled
 	}
 	return task.CancelClientGone

@@ -19,7 +19,7 @@ const maxWithdrawn = 10_000
 // other balancers. The zero value is empty. Its methods may be called concurrently.
 type methodTable struct {
 	mu        sync.RWMutex
-	byName    map[string]*methodEntry // "/package.Service/Method" and "package.Service"; also each forward.Route
+	byName    map[string]*methodEntry // "/package.Service/Method", "package.Service", method.Route and forward.Route
 	withdrawn list.List               // names without a session, the oldest first
 	changed   chan struct{}
 }
@@ -39,7 +39,7 @@ type methodEntry struct {
 	place              *list.Element // in withdrawn
 }
 
-// FindMethod describes a gRPC method, a service or a forward.Route that is offered, or was.
+// FindMethod describes a gRPC method, a service, a method.Route or a forward.Route that is offered, or was.
 func (d *Dispatcher) FindMethod(name string) (_ MethodInfo, found bool) {
 	m := &d.methods
 	m.mu.RLock()
@@ -68,7 +68,7 @@ func (m *methodTable) count(r *Registration, delta int) {
 	for _, f := range r.Functions {
 		if r.Forwards && forward.IsFunction(f) {
 			m.countName(forward.Route(f), delta, false)
-		} else if service, ok := method.Service(f); ok {
+		} else if service, ok := method.ServiceOf(f); ok {
 			m.countName(f, delta, slices.Contains(r.Repeatable, f))
 			m.countName(service, delta, false)
 		}

@@ -81,8 +81,11 @@ const (
 	commonCauses = "{{if .timed_out}}what the handler waits for, the timeout, and whether workers have too many slots" +
 		"{{else}}the handler, the services that it uses, and the payloads{{end}}"
 	// noWorker says why no worker takes the tasks of a function. bringWorker is the remedy, up to its last {{else}}.
-	noWorker    = "{{if .workers_paused}}the workers of {{.function}} have paused{{else}}no worker offers {{.function}}{{end}}"
+	noWorker = "{{if .workers_paused}}the workers of {{.function}} have paused" +
+		"{{else if .lacks_relay}}no worker at this balancer takes the streams of {{.function}}" +
+		"{{else}}no worker offers {{.function}}{{end}}"
 	bringWorker = "{{if .workers_paused}}see in their logs why their servers are not ready" +
+		"{{else if .lacks_relay}}connect a worker that serves streams to each balancer, since streams don't cross the link" +
 		"{{else if .server}}start a worker with --forward {{.server}}=URL{{else}}"
 	waiting = "; tasks that wait: {{.count}}, the oldest for {{.waited}}"
 )

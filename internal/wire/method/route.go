@@ -20,6 +20,14 @@ func ServiceOfRoute(function string) (service string, ok bool) {
 	return service, true
 }
 
+// ServiceOf returns the service of a function that is a method or a route.
+func ServiceOf(function string) (service string, ok bool) {
+	if service, ok := Service(function); ok {
+		return service, true
+	}
+	return ServiceOfRoute(function)
+}
+
 // IsRoute reports whether a function is the route of a service.
 func IsRoute(function string) bool {
 	_, ok := ServiceOfRoute(function)

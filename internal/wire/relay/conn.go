@@ -274,13 +274,14 @@ func (c *Conn) Close(cause error) {
 		return
 	}
 	c.isClosed = true
-	c.end(cmp.Or(cause, errClosed))
 	if !c.mux.isBalancer() || c.mux.isOver {
+		c.end(cmp.Or(cause, errClosed))
 		return
 	}
+	c.end(cmp.Or(cause, io.EOF))
 	var why []byte
-	if cause != nil {
-		why = []byte(cmp.Or(cause.Error(), errClosed.Error()))
+	if c.err != io.EOF {
+		why = []byte(cmp.Or(c.err.Error(), errClosed.Error()))
 	}
 	c.post(pb.Relayed_KIND_CLOSED, why)
 }

@@ -62,7 +62,7 @@ func (r *Registry) Add(s *Set, functions []string) (remove func(), ok bool) {
 	shared.workers++
 	offers := map[string]*offer{}
 	for _, f := range functions {
-		service, ok := method.Service(f)
+		service, ok := method.ServiceOf(f)
 		if !ok || s.defining(service) == nil {
 			continue
 		}

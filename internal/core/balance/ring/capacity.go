@@ -2,7 +2,7 @@ package ring
 
 import "reparto/internal/core/task"
 
-// A task that some member may not accept is big: one above Limit, and one that needs inputs, whatever its size.
+// A task that some member may not accept is big: one above Limit, a relayed call, and one that needs inputs.
 // It waits in separate queues. So a function whose workers have no limits, and a task that every worker accepts,
 // cost only a comparison.
 
@@ -10,10 +10,18 @@ import "reparto/internal/core/task"
 type Capacity int64
 
 // The other bits are the limit of bytes.
-const noInputs, noSaves, noPages, noRepeats Capacity = 1 << 62, 1 << 61, 1 << 60, 1 << 59
+const (
+	noInputs Capacity = 1 << (62 - iota)
+	noSaves
+	noPages
+	noRepeats
+	noRelays
+
+	noFeatures = noInputs | noSaves | noPages | noRepeats | noRelays
+)
 
 // Features are what a session knows; see the methods of Capacity.
-type Features struct{ Inputs, Saves, Pages, Repeats bool }
+type Features struct{ Inputs, Saves, Pages, Repeats, Relays bool }
 
 // NewCapacity returns that of a session with a limit on payloads, which may be 0, and these features.
 func NewCapacity(bytes int, has Features) Capacity {
@@ -30,11 +38,14 @@ func NewCapacity(bytes int, has Features) Capacity {
 	if !has.Repeats {
 		c |= noRepeats
 	}
+	if !has.Relays {
+		c |= noRelays
+	}
 	return c
 }
 
 // Bytes returns the limit on payloads; 0: none.
-func (c Capacity) Bytes() int { return int(c &^ noInputs &^ noSaves &^ noPages &^ noRepeats) }
+func (c Capacity) Bytes() int { return int(c &^ noFeatures) }
 
 // Inputs reports whether the session takes the outcomes of dependencies.
 func (c Capacity) Inputs() bool { return c&noInputs == 0 }
@@ -48,13 +59,18 @@ func (c Capacity) Pages() bool { return c&noPages == 0 }
 // Repeats reports whether the session can apply a task.Repeat.
 func (c Capacity) Repeats() bool { return c&noRepeats == 0 }
 
+// Relays reports whether the session takes relayed calls.
+func (c Capacity) Relays() bool { return c&noRelays == 0 }
+
 // Knows reports whether the session has the features that a task needs.
 func (c Capacity) Knows(t *task.Task) bool { return c&excludedBy(t) == 0 }
 
 // excludedBy returns the bits of a Capacity that keep a session from getting a task.
 func excludedBy(t *task.Task) Capacity {
-	needed := Features{Inputs: t.NeedsInputs(), Saves: t.HasSaves, Pages: t.Paged, Repeats: t.Repeats()}
-	return NewCapacity(0, Features{}) &^ NewCapacity(0, needed)
+	needed := Features{
+		Inputs: t.NeedsInputs(), Saves: t.HasSaves, Pages: t.Paged, Repeats: t.Repeats(), Relays: t.Relayed,
+	}
+	return noFeatures &^ NewCapacity(0, needed)
 }
 
 // Accepts reports whether the session may get a task of this size.
@@ -69,11 +85,14 @@ func Accepts(limit int, size int32) bool { return limit == 0 || int(size) <= lim
 func (r *Ring[S]) Limit() int { return r.limit }
 
 // Selective reports whether the function may have big tasks.
-func (r *Ring[S]) Selective() bool { return r.limit > 0 || r.inputs }
+func (r *Ring[S]) Selective() bool { return r.limit > 0 || r.inputs || r.relayed }
+
+// HasRelayed reports whether the function has had a relayed call.
+func (r *Ring[S]) HasRelayed() bool { return r.relayed }
 
 // IsBig reports whether some member may not accept a task of that size.
 func (r *Ring[S]) IsBig(t *task.Task, size int32) bool {
-	return !Accepts(r.limit, size) || t.NeedsInputs()
+	return !Accepts(r.limit, size) || t.NeedsInputs() || t.Relayed
 }
 
 // Classify is IsBig for a task that the ring must find a member for.
@@ -83,12 +102,17 @@ func (r *Ring[S]) Classify(t *task.Task, size int32) (big bool) {
 		r.inputs = true
 		r.findAboveLimit()
 	}
+	if t.Relayed && !r.relayed {
+		r.relayed = true
+		r.findAboveLimit()
+	}
 	return big
 }
 
 // TakesBig reports whether a member with this capacity may accept some big task.
 func (r *Ring[S]) TakesBig(c Capacity) bool {
-	return r.limit > 0 && (c.Bytes() == 0 || c.Bytes() > r.limit) || r.inputs && c.Inputs()
+	takesMoreBytes := r.limit > 0 && (c.Bytes() == 0 || c.Bytes() > r.limit)
+	return takesMoreBytes || r.inputs && c.Inputs() || r.relayed && c.Relays()
 }
 
 // MaxPayload returns the largest payload that any member accepts, or false if there is no limit or no member.

@@ -1,0 +1,204 @@
+package api
+
+import (
+	"context"
+	"errors"
+	"io"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"reparto/gen/reason"
+	"reparto/internal/engine/output"
+	"reparto/internal/wire/method"
+	"reparto/internal/wire/relay"
+)
+
+// verdictMargin is how much longer than the reconnect window a call waits for its verdict after its worker's session
+// has ended.
+const verdictMargin = time.Second
+
+// relayedCall is one call of RelayMethod. Its goroutine waits for the verdict, while two others pass messages on.
+// These may outlast it, so they must not use the call, which a pool reuses.
+type relayedCall struct {
+	c       *call
+	m       *RelayedMethod
+	backlog *output.RelayBacklog
+	began   time.Time
+	// reconnectWindow is how long the task may wait for a worker whose session has ended.
+	reconnectWindow time.Duration
+	opened          chan *relay.Conn // gets the worker's end, at most once
+
+	// Only the goroutine of RelayMethod uses the rest.
+	worker   *relay.Conn // nil until it is opened
+	isCutOff bool        // see dispatch.PieceWaiter
+}
+
+func newRelayedCall(c *call, m *RelayedMethod, b *output.RelayBacklog, reconnectWindow time.Duration) *relayedCall {
+	return &relayedCall{
+		c: c, m: m, backlog: b, began: time.Now(), reconnectWindow: max(reconnectWindow, 0),
+		opened: make(chan *relay.Conn, 1),
+	}
+}
+
+// await relays the call until it has a verdict. It is the await of submitAnd.
+func (r *relayedCall) await(ctx context.Context) error {
+	var workerEnded <-chan struct{}
+	var drained, verdictOverdue <-chan time.Time
+	draining := r.m.Draining
+	for {
+		select {
+		case <-r.c.done:
+			return nil
+		case <-ctx.Done():
+			return status.FromContextError(ctx.Err()).Err()
+		case r.worker = <-r.opened:
+			r.splice()
+			workerEnded = r.worker.Done()
+		case <-workerEnded:
+			workerEnded = nil
+			if r.hasLostWorker() { // the verdict counts the loss against that worker
+				verdictOverdue = time.After(r.reconnectWindow + verdictMargin)
+			} else if !r.isWhole() && ctx.Err() == nil {
+				return r.cutOff(brokenRelay(r.worker.Err()))
+			}
+		case <-verdictOverdue:
+			return r.cutOff(brokenRelay(relay.ErrSessionEnded))
+		case <-r.backlog.Dropped():
+			return r.cutOff(brokenRelay(output.ErrRelayStalled))
+		case <-draining:
+			draining, drained = nil, time.After(time.Until(r.began.Add(lifeInDrain(r.m.DrainTimeout))))
+		case <-drained:
+			return r.cutOff(&refusal{
+				code: codes.Unavailable, reason: string(reason.Draining), retryAfter: retryHint,
+				message:  "the balancer is stopping, and has ended this call, which has run in part; call again",
+				metadata: map[string]string{"attempts": "1"},
+			})
+		}
+	}
+}
+
+// lifeInDrain returns how long a relayed call may last once the balancer drains. The rest of the timeout lets the
+// worker leave, even if the call has begun just before the drain.
+func lifeInDrain(drainTimeout time.Duration) time.Duration {
+	return drainTimeout - min(drainTimeout/2, 2*time.Second)
+}
+
+func (r *relayedCall) cutOff(err error) error {
+	r.isCutOff = true
+	return err
+}
+
+// isWhole reports whether the caller has got the whole answer.
+func (r *relayedCall) isWhole() bool { return r.worker != nil && r.worker.Err() == io.EOF }
+
+func (r *relayedCall) hasLostWorker() bool {
+	return r.worker != nil && errors.Is(r.worker.Err(), relay.ErrSessionEnded)
+}
+
+// finish frees the call, and returns its status. err is the result of submitAnd.
+func (r *relayedCall) finish(err error) error {
+	defer r.backlog.Close()
+	select {
+	case r.worker = <-r.opened:
+	default:
+	}
+	failure := r.c.o.Failure
+	switch {
+	case err != nil:
+	case r.hasLostWorker():
+		err = brokenRelay(relay.ErrSessionEnded)
+	case failure != nil:
+		err = methodError(failure)
+	case !r.isWhole():
+		err = brokenRelay(errors.New("the worker has reported a success before its messages were passed on"))
+	}
+	if r.worker != nil {
+		r.worker.Close(errCallEnded)
+	}
+	return err
+}
+
+var errCallEnded = errors.New("the call has ended")
+
+// brokenRelay returns the status of a call whose messages no longer pass.
+func brokenRelay(err error) error {
+	_, hasStatus := status.FromError(err)
+	switch {
+	case hasStatus: // of the caller's stream
+		return err
+	case errors.Is(err, output.ErrRelayStalled):
+		return NewRefusal(codes.ResourceExhausted, reason.SlowConsumer, err.Error()+"; read faster, or raise --memory")
+	case errors.Is(err, relay.ErrTooLarge):
+		return NewRefusal(codes.ResourceExhausted, reason.ResultTooLarge,
+			"the worker's response: "+err.Error()+"; send less, or raise the balancer's --max-message")
+	case errors.Is(err, relay.ErrSessionEnded):
+		return NewRefusal(codes.Unavailable, reason.WorkerLost,
+			"the worker was lost while it answered; the call has run in part, and is not repeated")
+	}
+	return brokenStream(err)
+}
+
+// splice begins to pass messages both ways.
+func (r *relayedCall) splice() {
+	m, worker, backlog := r.m, r.worker, r.backlog
+	worker.OnUsage(func(u relay.Usage) error {
+		if u.LacksCredit {
+			u.Bytes += m.Window
+		}
+		return backlog.Resize(u.Bytes)
+	})
+	m.Go(func() { passRequests(m, worker) })
+	m.Go(func() { worker.Close(passResponses(worker, m.Caller, backlog)) })
+}
+
+// passRequests sends End only after the caller's own, so that a service never takes a part of the requests for all.
+func passRequests(m *RelayedMethod, worker *relay.Conn) {
+	err := worker.Send(relay.Head, []byte(m.Method))
+	for err == nil {
+		var message []byte
+		message, err = m.Caller.Recv()
+		switch err {
+		case nil:
+			err = worker.Send(relay.Data, message)
+		case io.EOF:
+			_ = worker.Send(relay.End, nil) // await gets the error too
+		}
+	}
+}
+
+// passResponses returns nil when it has passed on the whole answer.
+func passResponses(worker *relay.Conn, caller RelayCaller, backlog *output.RelayBacklog) error {
+	for isFirst := true; ; isFirst = false {
+		kind, data, err := worker.Recv()
+		switch {
+		case err != nil || kind == relay.End:
+			return err
+		case kind == relay.Data:
+			err = passMessage(data, caller, backlog)
+		case isFirst:
+			err = passHeader(data, caller)
+		default:
+			err = errors.New("the worker has sent a head that is not its first frame")
+		}
+		if err != nil {
+			return err
+		}
+	}
+}
+
+func passMessage(message []byte, caller RelayCaller, backlog *output.RelayBacklog) error {
+	if err := backlog.Pin(len(message)); err != nil {
+		return err
+	}
+	return caller.Send(message, backlog.Unpin)
+}
+
+func passHeader(head []byte, caller RelayCaller) error {
+	header, err := method.DecodeHead(head)
+	if err != nil {
+		return err
+	}
+	return caller.SendHeader(header)
+}

@@ -1,0 +1,81 @@
+package grpcport
+
+import (
+	"context"
+	"fmt"
+	"runtime"
+	"sync/atomic"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/status"
+
+	pb "reparto/gen/reparto/v1"
+	"reparto/internal/api"
+	"reparto/internal/engine/dispatch"
+	"reparto/internal/wire"
+	"reparto/internal/wire/relay"
+)
+
+// relayMethod serves an admitted call of a method that is relayed.
+func (s *Server) relayMethod(ctx context.Context, name string, stream grpc.ServerStream) error {
+	m := &api.RelayedMethod{
+		Method: name, Caller: relayCaller{newSender(stream)}, Window: s.opt.Window, Go: s.events.streams.Go,
+		Draining: s.events.draining, DrainTimeout: s.opt.DrainTimeout,
+	}
+	m.Metadata, _ = metadata.FromIncomingContext(ctx)
+	err := s.services.RelayMethod(ctx, m)
+	stream.SetTrailer(m.Trailer)
+	return err
+}
+
+// relayCaller implements api.RelayCaller. gRPC ends the call at any error of RecvMsg but io.EOF.
+type relayCaller struct{ *sender }
+
+func (c relayCaller) Recv() ([]byte, error) {
+	var message wire.Raw
+	err := c.RecvMsg(&message)
+	return message, err
+}
+
+// Send leaves only one message with gRPC, which keeps it for a client that does not read, even after the call's end.
+func (c relayCaller) Send(message []byte, freed func()) error {
+	written := make(chan struct{})
+	var holders atomic.Int32 // the buffers that gRPC has, and this function until SendMsg has returned
+	hold := func(n int) {
+		if holders.Add(int32(n)) == 0 {
+			freed()
+			close(written)
+		}
+	}
+	c.moved, c.buffered, c.watchAll = func() {}, hold, true
+	hold(1)
+	err := c.SendMsg(new(wire.Raw(message)))
+	hold(-1)
+	select {
+	case <-written:
+		return err
+	case <-c.Context().Done():
+		if len(message) > 0 { // gRPC leaves the buffers of a closed connection to the garbage collector
+			runtime.AddCleanup(&message[0], func(freed func()) { freed() }, freed)
+		}
+		return status.FromContextError(c.Context().Err()).Err()
+	}
+}
+
+// receiveRelayed passes the relayed frames of a worker to their calls.
+func receiveRelayed(relays *relay.Mux, frame *pb.WorkRequest) error {
+	if n := len(frame.GetRelayed()); n > relay.MaxFrames {
+		return api.Invalid("relayed", fmt.Sprintf("has %d entries; a frame holds at most %d", n, relay.MaxFrames))
+	}
+	relays.Deliver(frame.GetRelayed())
+	frame.Relayed = nil // an idle session holds no message
+	return nil
+}
+
+// sendRelayed sends a frame of relayed calls. Its buffers are not reported, since those count as unsent tasks.
+func sendRelayed(stream pb.WorkerService_WorkServer, ses dispatch.Session, relays *relay.Mux) error {
+	onBuffered(stream, nil)
+	defer onBuffered(stream, ses.Buffered)
+	return stream.Send(&pb.WorkResponse{Relayed: relays.Take(relay.TakeBytes)})
+}

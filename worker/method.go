@@ -13,6 +13,7 @@ import (
 
 	"reparto/gen/reason"
 	"reparto/internal/text/clip"
+	"reparto/internal/wire"
 	"reparto/internal/wire/method"
 	"reparto/worker/internal/failure"
 )
@@ -32,28 +33,56 @@ func (m *unaryMethod) handle(ctx context.Context, t Task) ([]byte, error) {
 	stream := newMethodStream(m.name)
 	inner := grpc.NewContextWithServerTransportStream(metadata.NewIncomingContext(ctx, method.DecodeRequest(t.Metadata)), stream)
 	payload := t.Payload
-	resp, err := m.call(m.impl, inner, func(req any) error {
-		if err := proto.Unmarshal(payload, messageOf(req)); err != nil {
-			return status.Errorf(codes.Internal, "the request can't be decoded: %v", err)
-		}
-		return nil
-	}, m.intercept)
-	if md := stream.End(); md != nil {
-		if n := method.Bytes(md); n > maxResultMetadata {
-			return nil, metadataTooLarge("the response metadata", n)
-		}
-		if j, ok := ctx.Value(jobKey{}).(*job); ok {
-			j.setResultMetadata(md)
-		}
+	resp, err := m.call(m.impl, inner, func(req any) error { return decodeRequest(payload, req) }, m.intercept)
+	if err := attachMetadata(ctx, stream.End()); err != nil {
+		return nil, err
 	}
 	if err != nil {
 		return nil, failWithStatus(err)
 	}
-	result, err := proto.Marshal(messageOf(resp))
+	result, err := encodeResponse(resp)
 	if err != nil {
-		return nil, failWithStatus(status.Errorf(codes.Internal, "the response can't be encoded: %v", err))
+		return nil, failWithStatus(err)
 	}
 	return result, nil
+}
+
+// decodeRequest returns a status. A *wire.Raw gets the bytes themselves.
+func decodeRequest(data []byte, req any) error {
+	if raw, isRaw := req.(*wire.Raw); isRaw {
+		*raw = data
+		return nil
+	}
+	if err := proto.Unmarshal(data, messageOf(req)); err != nil {
+		return status.Errorf(codes.Internal, "the request can't be decoded: %v", err)
+	}
+	return nil
+}
+
+// encodeResponse is the counterpart of decodeRequest.
+func encodeResponse(resp any) ([]byte, error) {
+	if raw, isRaw := resp.(*wire.Raw); isRaw {
+		return *raw, nil
+	}
+	data, err := proto.Marshal(messageOf(resp))
+	if err != nil {
+		return nil, status.Errorf(codes.Internal, "the response can't be encoded: %v", err)
+	}
+	return data, nil
+}
+
+// attachMetadata adds metadata to the answer of the job in ctx, or returns the job's error if there is too much.
+func attachMetadata(ctx context.Context, md map[string]string) error {
+	if md == nil {
+		return nil
+	}
+	if n := method.Bytes(md); n > maxResultMetadata {
+		return metadataTooLarge("the response metadata", n)
+	}
+	if j, ok := ctx.Value(jobKey{}).(*job); ok {
+		j.setResultMetadata(md)
+	}
+	return nil
 }
 
 // setResultMetadata adds metadata to the answer, unless it is too late: middleware may have

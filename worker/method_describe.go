@@ -25,16 +25,22 @@ type methodInfo struct {
 	Repeatable  []string
 }
 
-// describeMethods looks up functions among the methods that generated code has registered
-// with protobuf. The names are enough, so handlers can be merged and wrapped freely.
-func describeMethods(functions []string, log *slog.Logger) (info methodInfo) {
+// describeMethods looks up functions among the services and methods
+// in files. The names are enough, so handlers can be merged and wrapped freely.
+func describeMethods(functions []string, files *protoregistry.Files, log *slog.Logger) (info methodInfo) {
 	set, seen := &descriptorpb.FileDescriptorSet{}, map[string]bool{}
 	for _, f := range functions {
+		if service, isRoute := method.ServiceOfRoute(f); isRoute {
+			if found, err := files.FindDescriptorByName(protoreflect.FullName(service)); err == nil {
+				addFile(set, found.ParentFile(), seen)
+			}
+			continue
+		}
 		service, ok := method.Service(f)
 		if !ok {
 			continue
 		}
-		found, _ := protoregistry.GlobalFiles.FindDescriptorByName(protoreflect.FullName(service + "." + path.Base(f)))
+		found, _ := files.FindDescriptorByName(protoreflect.FullName(service + "." + path.Base(f)))
 		m, ok := found.(protoreflect.MethodDescriptor)
 		if !ok {
 			continue

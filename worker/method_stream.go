@@ -41,6 +41,15 @@ func (s *methodStream) addHeader(md metadata.MD, last bool) error {
 	return nil
 }
 
+// takeHeader closes the headers, and returns those that End would otherwise have.
+func (s *methodStream) takeHeader() metadata.MD {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	header := s.header
+	s.header, s.headerSent = nil, true
+	return header
+}
+
 // SetTrailer adds trailers.
 func (s *methodStream) SetTrailer(md metadata.MD) error {
 	s.mu.Lock()

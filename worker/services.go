@@ -13,7 +13,7 @@ import (
 	"reparto/internal/wire/method"
 )
 
-// Services serves unary gRPC methods as a worker, without a port. It takes the place of a
+// Services serves gRPC methods of all four kinds as a worker, without a port. It takes the place of a
 // grpc.Server; clients keep their stubs and dial the balancer.
 //
 //	services := &worker.Services{}
@@ -21,16 +21,21 @@ import (
 //	err := worker.Run(ctx, conn, services.Handlers())
 //
 // Deadlines, cancellation, metadata, headers, trailers and statuses work as with a server.
-// Streaming methods are not served, and the context has no peer. If the balancer identifies
-// callers, the incoming metadata "reparto-principal" names the caller.
+// The context has no peer. If the balancer identifies callers, the incoming metadata
+// "reparto-principal" names the caller. An open stream holds one of Options.Slots, and a stop
+// ends it as Options.DrainTimeout describes.
+//
+// If you register a health service, the worker calls its Check each second, without interceptors.
+// The whole worker pauses while the status of "", or that of every service, is NOT_SERVING.
 //
 // Reparto repeats no call: if its worker is lost, the client gets UNAVAILABLE. It runs again
-// instead if the method's idempotency_level is IDEMPOTENT or NO_SIDE_EFFECTS.
+// instead if the method is unary, and its idempotency_level is IDEMPOTENT or NO_SIDE_EFFECTS.
 //
 // The zero value is ready to use. Its methods must not be called concurrently.
 type Services struct {
-	registered   map[string]service
-	interceptors []grpc.UnaryServerInterceptor
+	registered         map[string]service
+	interceptors       []grpc.UnaryServerInterceptor
+	streamInterceptors []grpc.StreamServerInterceptor
 }
 
 type service struct {
@@ -54,35 +59,45 @@ func (s *Services) RegisterService(desc *grpc.ServiceDesc, impl any) {
 	s.registered[desc.ServiceName] = service{desc, impl}
 }
 
-// UnaryInterceptor adds interceptors to all methods, like grpc.ChainUnaryInterceptor: the
+// UnaryInterceptor adds interceptors to all unary methods, like grpc.ChainUnaryInterceptor: the
 // first is the outermost. Call it before Handlers.
 func (s *Services) UnaryInterceptor(interceptors ...grpc.UnaryServerInterceptor) {
 	s.interceptors = append(s.interceptors, interceptors...)
 }
 
+// StreamInterceptor adds interceptors to all streaming methods, like grpc.ChainStreamInterceptor:
+// the first is the outermost. Call it before Handlers.
+func (s *Services) StreamInterceptor(interceptors ...grpc.StreamServerInterceptor) {
+	s.streamInterceptors = append(s.streamInterceptors, interceptors...)
+}
+
 // Handlers returns a handler for each unary method that is registered by now, under the
-// name /package.Service/Method. Run also sends the descriptors of these services, for the
-// balancer's reflection.
+// name /package.Service/Method. The streaming methods of a service share one, under the name
+// /package.Service/. Run also sends the descriptors of these services, for the balancer's
+// reflection. A health service adds an entry that is no function; its name begins with _health/.
 func (s *Services) Handlers() Handlers {
 	h, intercept := Handlers{}, chain(s.interceptors)
-	for name, service := range s.registered {
-		if method.Reserved(name) {
-			continue
-		}
+	names := slices.DeleteFunc(slices.Sorted(maps.Keys(s.registered)), method.Reserved)
+	for _, name := range names {
+		service := s.registered[name]
 		for _, m := range service.desc.Methods {
 			full := "/" + name + "/" + m.MethodName
 			h[full] = (&unaryMethod{full, service.impl, m.Handler, intercept}).handle
 		}
+		if len(service.desc.Streams) > 0 {
+			h[method.Route(name)] = (&route{service, intercept, chainStreams(s.streamInterceptors)}).handle
+		}
 	}
+	s.addHealthCheck(h, names)
 	return h
 }
 
 // Unsupported returns the full names of the registered methods that Handlers omits, in order:
-// streaming methods, and those of services that belong to the balancer.
+// those of services that belong to the balancer.
 func (s *Services) Unsupported() (names []string) {
 	for name, info := range s.GetServiceInfo() {
 		for _, m := range info.Methods {
-			if m.IsClientStream || m.IsServerStream || method.Reserved(name) {
+			if method.Reserved(name) {
 				names = append(names, "/"+name+"/"+m.Name)
 			}
 		}
@@ -135,5 +150,21 @@ func chain(all []grpc.UnaryServerInterceptor) grpc.UnaryServerInterceptor {
 	}
 	return func(ctx context.Context, req any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
 		return first(ctx, req, info, func(ctx context.Context, req any) (any, error) { return rest(ctx, req, info, handler) })
+	}
+}
+
+// chainStreams is like chain.
+func chainStreams(all []grpc.StreamServerInterceptor) grpc.StreamServerInterceptor {
+	if len(all) == 0 {
+		return nil
+	}
+	first, rest := all[0], chainStreams(all[1:])
+	if rest == nil {
+		return first
+	}
+	return func(impl any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) error {
+		return first(impl, stream, info, func(impl any, stream grpc.ServerStream) error {
+			return rest(impl, stream, info, handler)
+		})
 	}
 }

@@ -102,6 +102,10 @@ type Handlers map[string]Handler
 func (h Handlers) With(middleware ...func(Handler) Handler) Handlers {
 	wrapped := make(Handlers, len(h))
 	for name, handler := range h {
+		if isHealthCheck(name) {
+			wrapped[name] = handler
+			continue
+		}
 		for _, wrap := range slices.Backward(middleware) {
 			handler = inheritRetries(handler, wrap(handler))
 		}

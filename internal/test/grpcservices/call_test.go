@@ -118,7 +118,7 @@ var calls = map[string]func(*balancer){
 			b.wantError(b.call(b.ctx, name, "").err, codes.Unimplemented, "UNKNOWN_METHOD")
 		}
 	},
-	"streaming methods are refused before they send": func(b *balancer) {
+	"without a route, streams are refused before they send": func(b *balancer) {
 		b.serve(echo)
 		for _, desc := range streams {
 			s, err := b.conn.NewStream(b.ctx, &desc, "/test.A/"+desc.StreamName)
@@ -248,7 +248,7 @@ var calls = map[string]func(*balancer){
 		}
 		b.work(s.Handlers())
 		b.want(b.call(b.ctx, do, "x"), "x123")
-		b.want(reply{text: fmt.Sprint(s.Unsupported())}, "[/grpc.reflection.v1.ServerReflection/ServerReflectionInfo /test.A/Both /test.A/Down /test.A/Up]")
+		b.want(reply{text: fmt.Sprint(s.Unsupported())}, "[/grpc.reflection.v1.ServerReflection/ServerReflectionInfo]")
 	},
 	"by Submit": func(b *balancer) {
 		b.serve(mirror)

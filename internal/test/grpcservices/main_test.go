@@ -68,7 +68,7 @@ var streams = []grpc.StreamDesc{
 
 // register registers a service in the way of generated code.
 func register(r grpc.ServiceRegistrar, service string, h handler) {
-	desc := &grpc.ServiceDesc{ServiceName: service, HandlerType: (*any)(nil), Streams: streams}
+	desc := &grpc.ServiceDesc{ServiceName: service, HandlerType: (*any)(nil)}
 	run := func(ctx context.Context, req any) (any, error) {
 		out, err := h(ctx, req.(*wrapperspb.StringValue).Value)
 		return wrapperspb.String(out), err

@@ -4,9 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
-	"net/http"
 	"sync"
 	"time"
 
@@ -18,13 +16,14 @@ import (
 const (
 	probeInterval = time.Second
 	probeTimeout  = 5 * time.Second
-	// maxProbeBody is the longest body that a probe reads, so that its server logs no broken connection.
-	maxProbeBody = 1 << 20
 	// remindAfter is how often the log repeats that the server is not ready.
 	remindAfter = time.Minute
 )
 
-var errNotReady = errors.New("the server is not ready")
+var (
+	errNotReady  = errors.New("the server is not ready")
+	errProbeLate = fmt.Errorf("it has not answered within %v", probeTimeout)
+)
 
 // serverState is what a monitor knows of its server.
 type serverState uint8
@@ -40,14 +39,14 @@ const (
 
 // monitor decides whether a server gets requests, by their outcomes and by probes.
 //
-// Without a health path, it probes a ready server only while no request is open, since a busy server with one thread
+// Without probesBusy, it probes a ready server only while no request is open, since a busy server with one thread
 // answers no probe.
 type monitor struct {
-	server    *Server
-	log       *slog.Logger
-	transport *http.Transport // its own, so that each probe needs a new connection
-	readiness forward.Readiness
-	wake      chan struct{} // asks run for a probe at once
+	probe      func(context.Context) error // returns nil if the server is ready
+	probesBusy bool
+	log        *slog.Logger // its records have the server's URL
+	readiness  forward.Readiness
+	wake       chan struct{} // asks run for a probe at once
 
 	mu      sync.Mutex
 	state   serverState
@@ -59,10 +58,8 @@ type monitor struct {
 	causeLog *rate.Sometimes // for the warning with that cause; nil while the server is ready
 }
 
-func newMonitor(s *Server, log *slog.Logger) *monitor {
-	m := &monitor{
-		server: s, log: log, transport: s.newTransport(false), wake: make(chan struct{}, 1), changed: make(chan struct{}),
-	}
+func newMonitor(probe func(context.Context) error, log *slog.Logger) *monitor {
+	m := &monitor{probe: probe, log: log, wake: make(chan struct{}, 1), changed: make(chan struct{})}
 	m.readiness.SetPaused(true)
 	return m
 }
@@ -155,6 +152,17 @@ func (m *monitor) abandoned() {
 	}
 }
 
+// start runs the monitor until stop is called, also after ctx has ended: calls that are drained still need verdicts.
+func (m *monitor) start(ctx context.Context) (stop func()) {
+	var watcher sync.WaitGroup
+	watching, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	watcher.Go(func() { m.run(watching) })
+	return func() {
+		cancel()
+		watcher.Wait()
+	}
+}
+
 // run probes the server until ctx ends.
 func (m *monitor) run(ctx context.Context) {
 	tick := time.NewTicker(probeInterval)
@@ -175,18 +183,20 @@ func (m *monitor) check(ctx context.Context) {
 	m.mu.Lock()
 	isBusy, failures := m.state == ready && m.open > 0, m.failures
 	m.mu.Unlock()
-	if isBusy && m.server.health == nil {
+	if isBusy && !m.probesBusy {
 		return
 	}
-	err := m.probe(ctx)
+	probing, cancel := context.WithTimeoutCause(ctx, probeTimeout, errProbeLate)
+	defer cancel()
+	err := m.probe(probing)
 	switch {
 	case ctx.Err() != nil:
 	case err != nil:
 		m.fail(err).Do(func() {
-			m.log.Warn("the server is not ready, so the worker takes no requests", "url", m.server.URL(), "error", err)
+			m.log.Warn("the server is not ready, so the worker takes no requests", "error", err)
 		})
 	case m.pass(failures):
-		m.log.Info("the server is ready", "url", m.server.URL())
+		m.log.Info("the server is ready")
 	}
 }
 
@@ -216,33 +226,4 @@ func (m *monitor) pass(failures uint64) bool {
 	m.set(ready)
 	m.causeLog = nil
 	return was == notReady
-}
-
-// probe returns nil if the server answers a GET of its health path with a status below 400. Without one, it asks the
-// server's URL, for which any status but 503 will do.
-func (m *monitor) probe(ctx context.Context) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, probeTimeout, fmt.Errorf("it has not answered within %v", probeTimeout))
-	defer cancel()
-	path, get := m.server.base.EscapedPath(), forward.Request{Method: http.MethodGet, Header: http.Header{}}
-	// The MCP SDK's server opens a session for each request that names none, and keeps it until it restarts.
-	get.Header.Set("Mcp-Session-Id", "probe")
-	health := m.server.health
-	if health != nil {
-		path, get.Query = health.EscapedPath(), health.RawQuery
-	}
-	resp, err := m.transport.RoundTrip(m.server.newRequest(ctx, path, get))
-	if err != nil {
-		return err
-	}
-	defer resp.Body.Close()
-	if 0 < resp.ContentLength && resp.ContentLength <= maxProbeBody {
-		_, _ = io.Copy(io.Discard, resp.Body) // only the status counts
-	}
-	switch {
-	case resp.StatusCode == http.StatusServiceUnavailable:
-		return errors.New("it answers with 503, as while it loads")
-	case health != nil && resp.StatusCode >= http.StatusBadRequest:
-		return fmt.Errorf("it answers %s with %d", path, resp.StatusCode)
-	}
-	return nil
 }

@@ -37,10 +37,11 @@ func watch(t *testing.T, healthPath string) *watched {
 		t.Fatal(err)
 	}
 	log := new(testkit.Output)
-	w := &watched{monitor: newMonitor(s, log.Logger(slog.LevelWarn)), t: t, warnings: log}
+	transport := s.newTransport(false)
+	w := &watched{monitor: s.newMonitor(transport, log.Logger(slog.LevelWarn)), t: t, warnings: log}
 	w.status.Store(http.StatusOK)
 	listener := bufconn.Listen(1 << 10)
-	w.transport.DialContext = func(ctx context.Context, _, _ string) (net.Conn, error) { return listener.DialContext(ctx) }
+	transport.DialContext = func(ctx context.Context, _, _ string) (net.Conn, error) { return listener.DialContext(ctx) }
 	server := &http.Server{Handler: w}
 	go func() { _ = server.Serve(listener) }()
 	go w.run(t.Context())

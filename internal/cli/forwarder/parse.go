@@ -19,7 +19,8 @@ func Parse(spec string) (*Server, error) {
 	name, address, found := strings.Cut(spec, "=")
 	name, address = strings.TrimSpace(name), strings.TrimSpace(address)
 	if !found || address == "" || strings.Contains(name, "://") {
-		return nil, errors.New("the name or the URL is missing: give NAME=URL, " + example)
+		return nil, errors.New("the name or the URL is missing: give NAME=URL, " + example +
+			"; for a gRPC server, give grpc://HOST:PORT or grpc://unix:/run/app.sock")
 	}
 	if !forward.IsName(name) {
 		return nil, fmt.Errorf("invalid name %.128q: give 1 to 122 letters, digits and ._-, without a dot in front", name)

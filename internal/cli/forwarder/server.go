@@ -1,4 +1,5 @@
-// Package forwarder is the worker's side of --forward: it passes the calls of one function on to an HTTP server.
+// Package forwarder is the worker's side of --forward: it passes the calls of one function on to an HTTP server
+// (Server), or those of its services to a gRPC server (GRPCServer).
 //
 //	server, err := forwarder.Parse("llm=http://127.0.0.1:8000/v1")
 //	err = server.Serve(ctx, log, func(ctx context.Context, h worker.Handlers) error {
@@ -12,7 +13,6 @@ import (
 	"net/http"
 	"net/url"
 	"strings"
-	"sync"
 
 	"reparto/internal/wire/dial"
 	"reparto/internal/wire/forward"
@@ -38,15 +38,13 @@ type Server struct {
 // call worker.Run with its arguments, and may do so for several balancers.
 func (s *Server) Serve(ctx context.Context, log *slog.Logger, run func(context.Context, worker.Handlers) error) error {
 	h := handler{
-		server: s, log: log, transport: s.newTransport(s.KeepAlive), fresh: s.newTransport(false), monitor: newMonitor(s, log),
+		server: s, log: log, transport: s.newTransport(s.KeepAlive), fresh: s.newTransport(false),
+		monitor: s.newMonitor(s.newTransport(false), log),
 		dropped: forward.NewDropped(log, "a header of the server is not passed on to callers"),
 	}
 	defer h.transport.CloseIdleConnections()
-	var watcher sync.WaitGroup
-	defer watcher.Wait()
-	watching, stop := context.WithCancel(context.WithoutCancel(ctx)) // calls that are drained still need verdicts
+	stop := h.monitor.start(ctx)
 	defer stop()
-	watcher.Go(func() { h.monitor.run(watching) })
 	if !h.monitor.awaitReady(ctx) {
 		return nil
 	}

@@ -5,6 +5,8 @@ simulation=internal/test/sim
 
 # An ordinary change seldom breaks the long tests of these packages, so the stage more-long runs them.
 long_before_release=(./internal/test/{proxies,recipes})
+# A landing still runs those whose names begin with this: gRPC's interop cases and etcd, behind each proxy.
+long_at_landing=TestRelay_
 
 # These packages run alone. Linux may give each process of PostgreSQL as much
 # processor time as all tests together (autogroup), so the kill matrix starves whatever runs beside it.

@@ -61,19 +61,15 @@ func TestProxy_ServersOfGRPCGoAsWorkers_AnswerTheirClients(t *testing.T) {
 			testkit.Start(t, cmd).WaitLine("registered")
 		}
 		wantRun(t, 0, "Greeting: Hello Ana", grpcGo(t, "helloworld-client"), "-addr", p.address, "-name", "Ana")
-		wantRun(t, 1, "Berkshire Valley.*ListFeatures failed.*Unimplemented", grpcGo(t, "route-guide-client"), "-addr", p.address)
+		wantRun(t, 0, "Berkshire Valley.*Route summary.*Got message Sixth message", grpcGo(t, "route-guide-client"), "-addr", p.address)
 
 		host, port, _ := net.SplitHostPort(p.address)
 		args := func(name string) []string {
 			return []string{"-server_host", host, "-server_port", port, "-test_case", name,
 				"-soak_iterations=3", "-soak_per_iteration_max_acceptable_latency_ms=60000", "-soak_overall_timeout_seconds=60"}
 		}
-		for _, name := range []string{"empty_unary", "large_unary", "special_status_message", "unimplemented_method", "unimplemented_service", "rpc_soak", "channel_soak"} {
+		for _, name := range []string{"empty_unary", "large_unary", "special_status_message", "unimplemented_method", "unimplemented_service", "rpc_soak", "channel_soak", "custom_metadata", "status_code_and_message"} {
 			wantRun(t, 0, "", interop, args(name)...)
-		}
-		// These check a unary call, and then open a stream, where they must fail.
-		for _, name := range []string{"custom_metadata", "status_code_and_message"} {
-			wantRun(t, 1, `FullDuplexCall|\.Recv\(\)|while sending`, interop, args(name)...)
 		}
 
 		grpcurl := testkit.Program(t, "grpcurl")

@@ -1,0 +1,323 @@
+package proxies
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"os/exec"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials"
+	"google.golang.org/grpc/grpclog"
+	"google.golang.org/grpc/interop"
+	testpb "google.golang.org/grpc/interop/grpc_testing"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/reflection"
+
+	"reparto/internal/engine/dispatch"
+	"reparto/internal/host/secure/securetest"
+	"reparto/internal/test/testkit"
+	"reparto/worker"
+)
+
+// A landing runs the tests whose names begin with TestRelay_; see .ci/long-tests.sh.
+
+const testService = "grpc.testing.TestService"
+
+// front has the addresses at which clients and workers reach balancers.
+type front struct{ clients, workers string }
+
+// eachFront runs a test without a proxy, and with each shipped one. start puts it before two balancers.
+func eachFront(t *testing.T, test func(t *testing.T, start func(one, two string, s stores) front)) {
+	t.Parallel()
+	for _, program := range []string{"none", "haproxy", "nginx", "caddy", "traefik"} {
+		t.Run(program, func(t *testing.T) {
+			t.Parallel()
+			test(t, func(one, two string, s stores) front { return startFront(t, program, one, two, s) })
+		})
+	}
+}
+
+func startFront(t *testing.T, program, one, two string, s stores) front {
+	t.Helper()
+	var p *proxy
+	switch program {
+	case "none":
+		return front{one, one}
+	case "traefik":
+		clients, workers := startTraefik(t, one, two, s, strings.Clone)
+		return front{clients, workers}
+	case "caddy":
+		p = runCaddy(t, one, two, shipped(t, program, s))
+	default:
+		p = startConfigured(t, program, one, two, shipped(t, program, s))
+	}
+	return front{p.address, p.direct[0]}
+}
+
+// serveInterop runs grpc-go's interop server with reflection, and returns its address.
+func serveInterop(t *testing.T, o ...grpc.ServerOption) string {
+	t.Helper()
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	s := grpc.NewServer(o...)
+	testpb.RegisterTestServiceServer(s, interop.NewTestServer())
+	reflection.Register(s)
+	go func() { _ = s.Serve(listener) }()
+	t.Cleanup(s.Stop)
+	return listener.Addr().String()
+}
+
+// startForwarder starts reparto-worker --forward, and returns when it is registered.
+func startForwarder(t *testing.T, balancer, server string) *testkit.Process {
+	t.Helper()
+	w := startBinary(t, "worker", "--balancer", balancer, "--forward", server)
+	w.WaitLine("msg=registered")
+	return w
+}
+
+// interopFailure is the panic that stands for the log.Fatal of an interop case.
+type interopFailure string
+
+// panickingLog lets a test report the failure of an interop case, which would otherwise end the process.
+type panickingLog struct{ grpclog.LoggerV2 }
+
+func (panickingLog) Fatalln(args ...any) { panic(interopFailure(fmt.Sprint(args...))) }
+
+func init() {
+	grpclog.SetLoggerV2(panickingLog{grpclog.NewLoggerV2(io.Discard, io.Discard, os.Stderr)})
+}
+
+// passInterop runs those of grpc-go's cases that need neither credentials nor a client's load balancer.
+func passInterop(t *testing.T, conn *grpc.ClientConn) {
+	type interopCase func(context.Context, testpb.TestServiceClient, ...grpc.CallOption)
+	for name, run := range map[string]interopCase{
+		"empty_unary":                 interop.DoEmptyUnaryCall,
+		"large_unary":                 interop.DoLargeUnaryCall,
+		"client_streaming":            interop.DoClientStreaming,
+		"server_streaming":            interop.DoServerStreaming,
+		"ping_pong":                   interop.DoPingPong,
+		"empty_stream":                interop.DoEmptyStream,
+		"timeout_on_sleeping_server":  interop.DoTimeoutOnSleepingServer,
+		"cancel_after_begin":          interop.DoCancelAfterBegin,
+		"cancel_after_first_response": interop.DoCancelAfterFirstResponse,
+		"custom_metadata":             interop.DoCustomMetadata,
+		"status_code_and_message":     interop.DoStatusCodeAndMessage,
+		"special_status_message":      interop.DoSpecialStatusMessage,
+		"unimplemented_method": func(ctx context.Context, _ testpb.TestServiceClient, _ ...grpc.CallOption) {
+			interop.DoUnimplementedMethod(ctx, conn)
+		},
+		"unimplemented_service": func(ctx context.Context, _ testpb.TestServiceClient, _ ...grpc.CallOption) {
+			interop.DoUnimplementedService(ctx, testpb.NewUnimplementedServiceClient(conn))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			defer func() {
+				if failure := recover(); failure != nil {
+					t.Error(failure)
+				}
+			}()
+			ctx, cancel := context.WithTimeout(t.Context(), testkit.Patience)
+			defer cancel()
+			run(ctx, testpb.NewTestServiceClient(conn))
+		})
+	}
+}
+
+func TestRelay_InteropCasesOfGRPCGo_PassWithItsUnchangedServer(t *testing.T) {
+	testkit.Long(t)
+	eachFront(t, func(t *testing.T, start func(one, two string, s stores) front) {
+		b := startBalancer(t, dispatch.Options{})
+		f := start(b, b, storeEach)
+		startForwarder(t, f.workers, "grpc://"+serveInterop(t))
+		passInterop(t, awaitService(t, f.clients, testService))
+	})
+}
+
+func TestRelay_InteropCasesOfGRPCGo_PassWithServices(t *testing.T) {
+	testkit.Long(t)
+	t.Parallel()
+	b := startBalancer(t, dispatch.Options{})
+	services, conn := &worker.Services{}, dial(t, b)
+	testpb.RegisterTestServiceServer(services, interop.NewTestServer())
+	testkit.Background(t, func(ctx context.Context) error { return worker.Run(ctx, conn, services.Handlers()) })
+	passInterop(t, awaitService(t, b, testService))
+}
+
+// The proxy gives each call to any balancer, so a call that the worker opened for a relay could reach the wrong one.
+func TestRelay_WorkerOnThePortForAnyBalancer_ServesTheOneThatItHasReached(t *testing.T) {
+	testkit.Long(t)
+	eachFront(t, func(t *testing.T, start func(one, two string, s stores) front) {
+		one, two := startBalancer(t, dispatch.Options{}), startBalancer(t, dispatch.Options{})
+		startForwarder(t, start(one, two, sharedStore).clients, "grpc://"+serveInterop(t))
+		reached := one
+		if !hasWorker(t, one) {
+			reached = two
+		}
+		passInterop(t, awaitService(t, reached, testService))
+	})
+}
+
+const (
+	stalledCalls = 4 // of each kind
+	// A stalled call has 128 MiB to send, which exceeds the buffers on its way.
+	stalledMessages, stalledMessageSize = 512, 256 << 10
+)
+
+// stalls has calls whose callers don't read, and calls whose server does not read until resume is closed.
+type stalls struct {
+	resume chan struct{}
+	sent   atomic.Int64 // the messages of these calls
+	calls  sync.WaitGroup
+}
+
+type countingStream struct {
+	grpc.ServerStream
+	sent *atomic.Int64
+}
+
+func (s countingStream) SendMsg(m any) error {
+	defer s.sent.Add(1)
+	return s.ServerStream.SendMsg(m)
+}
+
+func (s *stalls) intercept(impl any, stream grpc.ServerStream, info *grpc.StreamServerInfo, next grpc.StreamHandler) error {
+	if metadata.ValueFromIncomingContext(stream.Context(), "x-stall") == nil {
+		return next(impl, stream)
+	}
+	if info.IsClientStream {
+		s.await(stream.Context())
+	}
+	return next(impl, countingStream{stream, &s.sent})
+}
+
+func (s *stalls) await(ctx context.Context) {
+	select {
+	case <-s.resume:
+	case <-ctx.Done():
+	}
+}
+
+// download reads the first messages of a long answer, once the stalls are resumed.
+func (s *stalls) download(ctx context.Context, stub testpb.TestServiceClient) error {
+	request := &testpb.StreamingOutputCallRequest{}
+	for range stalledMessages {
+		request.ResponseParameters = append(request.ResponseParameters, &testpb.ResponseParameters{Size: stalledMessageSize})
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	stream, err := stub.StreamingOutputCall(ctx, request)
+	s.await(ctx)
+	for i := 0; i < stalledMessages/8 && err == nil; i++ {
+		_, err = stream.Recv()
+	}
+	return err
+}
+
+// upload sends messages until the stalls are resumed, and checks that the server has got all of them.
+func (s *stalls) upload(ctx context.Context, stub testpb.TestServiceClient) error {
+	stream, err := stub.StreamingInputCall(ctx)
+	if err != nil {
+		return err
+	}
+	request := &testpb.StreamingInputCallRequest{Payload: &testpb.Payload{Body: make([]byte, stalledMessageSize)}}
+	for n := 1; n <= stalledMessages; n++ {
+		_ = stream.Send(request) // CloseAndRecv returns the error
+		s.sent.Add(1)
+		select {
+		case <-s.resume:
+			resp, err := stream.CloseAndRecv()
+			if got := int(resp.GetAggregatedPayloadSize()); err != nil || got != n*stalledMessageSize {
+				return fmt.Errorf("the server has got %d bytes of %d messages: %w", got, n, err)
+			}
+			return nil
+		default:
+		}
+	}
+	return errors.New("an upload was never held up")
+}
+
+// converse makes a unary call and a call of one turn.
+func converse(ctx context.Context, stub testpb.TestServiceClient) error {
+	if _, err := stub.EmptyCall(ctx, &testpb.Empty{}); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	stream, err := stub.FullDuplexCall(ctx)
+	if err != nil {
+		return err
+	}
+	// Recv returns the error.
+	_ = stream.Send(&testpb.StreamingOutputCallRequest{ResponseParameters: []*testpb.ResponseParameters{{Size: 1}}})
+	_, err = stream.Recv()
+	return err
+}
+
+func TestRelay_CallersAndServerStopReading_OtherCallsGoOn(t *testing.T) {
+	testkit.Long(t)
+	eachFront(t, func(t *testing.T, start func(one, two string, s stores) front) {
+		b, s := startBalancer(t, dispatch.Options{}), &stalls{resume: make(chan struct{})}
+		f := start(b, b, storeEach)
+		w := startForwarder(t, f.workers, "grpc://"+serveInterop(t, grpc.StreamInterceptor(s.intercept)))
+		ctx, cancel := context.WithTimeout(t.Context(), testkit.Patience)
+		defer s.calls.Wait()
+		defer cancel()
+		healthy := testpb.NewTestServiceClient(awaitService(t, f.clients, testService))
+		if err := converse(ctx, healthy); err != nil { // the proxy now has a connection that it could share
+			t.Fatal(err)
+		}
+		for range stalledCalls {
+			for _, call := range []func(context.Context, testpb.TestServiceClient) error{s.download, s.upload} {
+				stub := testpb.NewTestServiceClient(dial(t, f.clients))
+				s.calls.Go(func() {
+					if err := call(metadata.AppendToOutgoingContext(ctx, "x-stall", "1"), stub); err != nil {
+						t.Errorf("a stalled call: %v", err)
+					}
+				})
+			}
+		}
+		for unchanged := 0; unchanged < 30; unchanged++ { // until all buffers are full
+			before := s.sent.Load()
+			if err := converse(ctx, healthy); err != nil {
+				t.Fatalf("beside stalled calls: %v", err)
+			}
+			if before < 2*stalledCalls || s.sent.Load() != before {
+				unchanged = 0
+			}
+		}
+		if sent := s.sent.Load(); sent >= stalledCalls*stalledMessages {
+			t.Errorf("the stalled calls have sent %d messages", sent)
+		}
+		close(s.resume)
+		s.calls.Wait()
+		if n := w.Count("msg=registered"); n != 1 {
+			t.Errorf("the worker has registered %d times", n)
+		}
+	})
+}
+
+// The worker's program lacks the descriptors of this service, and trusts only the CA that its environment names.
+func TestRelay_ServerWithTLS_IsServedAndDescribed(t *testing.T) {
+	testkit.Long(t)
+	testkit.Linux(t, "SSL_CERT_FILE")
+	t.Parallel()
+	b, ca := startBalancer(t, dispatch.Options{}), securetest.NewCA("servers")
+	certificate := ca.Issue(securetest.Leaf{DNS: []string{"localhost"}}).TLS()
+	_, port, _ := net.SplitHostPort(serveInterop(t, grpc.Creds(credentials.NewServerTLSFromCert(&certificate))))
+	cmd := exec.Command(binaries.Path(t, "worker"), "--balancer", b, "--forward", "grpcs://localhost:"+port)
+	cmd.Env = append(os.Environ(), "SSL_CERT_FILE="+securetest.Write(t.TempDir(), "ca.pem", ca.PEM))
+	testkit.Start(t, cmd).WaitLine("msg=registered")
+	passInterop(t, awaitService(t, b, testService))
+	wantRun(t, 0, `(.*"body"){2}`, testkit.Program(t, "grpcurl"), "-plaintext",
+		"-d", `{"response_parameters":[{"size":1},{"size":2}]}`, b, testService+"/StreamingOutputCall")
+}

@@ -63,7 +63,7 @@ const (
 	// ABORTED: a send to this peer blocked for the send limit. Read faster, dial again.
 	SendBlocked Reason = "SEND_BLOCKED"
 	// RESOURCE_EXHAUSTED: too many outcomes wait for this client. Read faster, or have
-	// fewer tasks in flight.
+	// fewer tasks in flight. Also for a stream whose unread messages the balancer has no memory for.
 	SlowConsumer Reason = "SLOW_CONSUMER"
 	// ABORTED: another session registered under the same worker_id. Final: do not dial
 	// again, or the two workers replace each other for ever.
@@ -177,7 +177,7 @@ const (
 	// Of an attempt: the handler put the task off, which does not count as a failed attempt. Of a
 	// task: it would have expired before that time.
 	Snoozed Reason = "SNOOZED"
-	// Of an attempt of a call that streams, before its first piece: the worker promises that the attempt had no
+	// Of an attempt of a call that is not stored, before its first piece: the worker promises that the attempt had no
 	// effect. The call returns to its place in the queue, even if it may run only once.
 	NotBegun Reason = "NOT_BEGUN"
 	// Of an attempt only: another balancer ran it, and the link to that one was lost. It
@@ -280,7 +280,8 @@ const (
 	Unique Reason = "UNIQUE"
 	// UNIMPLEMENTED: no worker offers this method, or has recently.
 	UnknownMethod Reason = "UNKNOWN_METHOD"
-	// UNIMPLEMENTED: the call has no request message, or more than one.
+	// UNIMPLEMENTED: the call of a unary method has no request message, or more than one. Or Connect or gRPC-Web has
+	// called a method that is relayed.
 	NotUnary Reason = "NOT_UNARY"
 	// RESOURCE_EXHAUSTED: the call has too much metadata. As a failure: the result has, or its
 	// status is too large.

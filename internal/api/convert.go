@@ -202,6 +202,7 @@ func RegistrationFromWire(r *pb.Register, address string) dispatch.Registration 
 		MaxBlob: int(max(r.GetMaxBlobBytes(), 0)), Repeatable: r.GetRepeatableFunctions(), NoPrefetch: r.GetNoPrefetch(),
 		Exclusive:      r.GetExclusiveFunctions(),
 		Forwards:       r.GetForwards(),
+		LargeMessages:  r.GetLargeMessages(),
 		Relays:         r.GetRelays(),
 		RegistrationID: dispatch.RegistrationID{Process: r.GetRunId(), Number: r.GetAttempt()},
 	}

@@ -22,15 +22,14 @@ import (
 const relayBytes = 24<<10 + output.FreeRelayBytes
 
 // RelayCaller is the caller's end of a relayed call. One goroutine calls Recv, and another one the methods that send.
-// They may block, but must fail once RelayMethod has returned and the border has ended the call.
+// They may block, and must fail once the border has ended the call.
 type RelayCaller interface {
 	// Recv returns the next request message, or io.EOF after the last one. At any other error, the border must end the
 	// call's context.
 	Recv() ([]byte, error)
 	SendHeader(metadata.MD) error
-	// Send blocks until the connection has written the message. It calls freed when the connection no longer holds the
-	// message. After an error, that may be much later, and more than once.
-	Send(message []byte, freed func()) error
+	// Send blocks for as long as the connection holds the message, which may be beyond the end of the call.
+	Send(message []byte) error
 }
 
 // RelayedMethod is a call of a gRPC method of any kind, whose messages are relayed.

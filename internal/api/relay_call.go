@@ -192,7 +192,8 @@ func passMessage(message []byte, caller RelayCaller, backlog *output.RelayBacklo
 	if err := backlog.Pin(len(message)); err != nil {
 		return err
 	}
-	return caller.Send(message, backlog.Unpin)
+	defer backlog.Unpin()
+	return caller.Send(message)
 }
 
 func passHeader(head []byte, caller RelayCaller) error {

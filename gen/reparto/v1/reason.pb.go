@@ -88,7 +88,7 @@ const (
 	// ABORTED: a send to this peer blocked for the send limit. Read faster, dial again.
 	Reason_SEND_BLOCKED Reason = 20
 	// RESOURCE_EXHAUSTED: too many outcomes wait for this client. Read faster, or have
-	// fewer tasks in flight.
+	// fewer tasks in flight. Also for a stream whose unread messages the balancer has no memory for.
 	Reason_SLOW_CONSUMER Reason = 21
 	// ABORTED: another session registered under the same worker_id. Final: do not dial
 	// again, or the two workers replace each other for ever.
@@ -202,7 +202,7 @@ const (
 	// Of an attempt: the handler put the task off, which does not count as a failed attempt. Of a
 	// task: it would have expired before that time.
 	Reason_SNOOZED Reason = 97
-	// Of an attempt of a call that streams, before its first piece: the worker promises that the attempt had no
+	// Of an attempt of a call that is not stored, before its first piece: the worker promises that the attempt had no
 	// effect. The call returns to its place in the queue, even if it may run only once.
 	Reason_NOT_BEGUN Reason = 761
 	// Of an attempt only: another balancer ran it, and the link to that one was lost. It
@@ -305,7 +305,8 @@ const (
 	Reason_UNIQUE Reason = 312
 	// UNIMPLEMENTED: no worker offers this method, or has recently.
 	Reason_UNKNOWN_METHOD Reason = 280
-	// UNIMPLEMENTED: the call has no request message, or more than one.
+	// UNIMPLEMENTED: the call of a unary method has no request message, or more than one. Or Connect or gRPC-Web has
+	// called a method that is relayed.
 	Reason_NOT_UNARY Reason = 281
 	// RESOURCE_EXHAUSTED: the call has too much metadata. As a failure: the result has, or its
 	// status is too large.

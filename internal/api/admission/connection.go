@@ -25,7 +25,8 @@ const (
 // nothing on nil.
 type Connection struct {
 	countedConn
-	local net.Addr
+	local  net.Addr
+	closed chan struct{}
 
 	mu       sync.Mutex
 	requests int       // in progress
@@ -70,6 +71,9 @@ func ConnectionOf(ctx context.Context) *Connection {
 	}
 	return nil
 }
+
+// Closed returns a channel that is closed with the connection. c must not be nil.
+func (c *Connection) Closed() <-chan struct{} { return c.closed }
 
 // BeginRequest reports a request. Call EndRequest when it has been answered.
 func (c *Connection) BeginRequest() {

@@ -55,13 +55,14 @@ func (l *evicting) Accept() (net.Conn, error) {
 		}
 		held.Overdraw(connectionBytes)
 	}
-	c := &Connection{since: time.Now()}
+	c := &Connection{since: time.Now(), closed: make(chan struct{})}
 	c.Conn, c.local = conn, &localAddr{conn.LocalAddr(), c}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	place := l.open.PushBack(c)
 	c.done = func() {
 		held.Release()
+		close(c.closed)
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		l.open.Remove(place)

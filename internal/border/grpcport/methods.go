@@ -9,9 +9,12 @@ import (
 	"google.golang.org/grpc/codes"
 	_ "google.golang.org/grpc/encoding/gzip" // the clients of a service may compress
 	"google.golang.org/grpc/metadata"
+	"google.golang.org/protobuf/proto"
 
 	"reparto/gen/reason"
+	pb "reparto/gen/reparto/v1"
 	"reparto/internal/api"
+	"reparto/internal/core/task"
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/wire"
 	"reparto/internal/wire/method"
@@ -83,6 +86,16 @@ func (s *Server) callMethod(ctx context.Context, stream grpc.ServerStream) (*wir
 	_ = stream.SetHeader(c.Header) // fails if the call has ended
 	stream.SetTrailer(c.Trailer)
 	return (*wire.Raw)(&c.Response), err
+}
+
+// limitsFor returns the limits for a worker that offers these functions.
+func (s *workService) limitsFor(functions []string) *pb.WorkerLimits {
+	if !method.HasUnary(functions) {
+		return s.ack.Limits
+	}
+	limits := proto.CloneOf(s.ack.Limits)
+	limits.MaxPayloadBytes = int64(task.MaxMethodMessage(int(limits.MaxPayloadBytes)))
+	return limits
 }
 
 // receiveOne reads a message and the end of the input.

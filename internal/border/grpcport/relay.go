@@ -1,9 +1,9 @@
 package grpcport
 
 import (
+	"cmp"
 	"context"
 	"fmt"
-	"runtime"
 	"sync/atomic"
 
 	"google.golang.org/grpc"
@@ -12,6 +12,7 @@ import (
 
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/api"
+	"reparto/internal/api/admission"
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/wire"
 	"reparto/internal/wire/relay"
@@ -38,28 +39,32 @@ func (c relayCaller) Recv() ([]byte, error) {
 	return message, err
 }
 
-// Send leaves only one message with gRPC, which keeps it for a client that does not read, even after the call's end.
-func (c relayCaller) Send(message []byte, freed func()) error {
-	written := make(chan struct{})
+// Send waits until gRPC has freed the message. For a client that does not read, gRPC keeps it even after the call's
+// end, and frees none when the connection closes.
+func (c relayCaller) Send(message []byte) error {
+	freed := make(chan struct{})
 	var holders atomic.Int32 // the buffers that gRPC has, and this function until SendMsg has returned
 	hold := func(n int) {
 		if holders.Add(int32(n)) == 0 {
-			freed()
-			close(written)
+			close(freed)
 		}
 	}
 	c.moved, c.buffered, c.watchAll = func() {}, hold, true
 	hold(1)
 	err := c.SendMsg(new(wire.Raw(message)))
 	hold(-1)
-	select {
-	case <-written:
+	if err != nil {
 		return err
-	case <-c.Context().Done():
-		if len(message) > 0 { // gRPC leaves the buffers of a closed connection to the garbage collector
-			runtime.AddCleanup(&message[0], func(freed func()) { freed() }, freed)
-		}
+	}
+	gone := c.Context().Done()
+	if conn := admission.ConnectionOf(c.Context()); conn != nil { // otherwise the memory has no limit
+		gone = conn.Closed()
+	}
+	select {
+	case <-freed:
 		return status.FromContextError(c.Context().Err()).Err()
+	case <-gone:
+		return status.FromContextError(cmp.Or(c.Context().Err(), context.Canceled)).Err()
 	}
 }
 

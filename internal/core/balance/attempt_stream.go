@@ -38,7 +38,7 @@ func (e *entry) mayHaveServedCaller() bool {
 
 // hasNotBegun reports whether the worker promises with f that the running attempt had no effect.
 func (e *entry) hasNotBegun(f *task.Failure) bool {
-	mayReturn := e.task.Stream == task.StreamAwaited || e.task.CallsMethod && e.d == nil
+	mayReturn := e.d == nil && !e.foreign() && e.task.Stream != task.StreamBegun
 	return f.Reason == task.ReasonNotBegun && mayReturn
 }
 

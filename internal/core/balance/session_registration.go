@@ -24,6 +24,8 @@ type Registration struct {
 	Running []Claim
 	// MaxPayload is the largest payload that the worker accepts, in bytes; 0: any.
 	MaxPayload int
+	// LargeMessages says that the worker receives messages of any size. State considers only MaxPayload.
+	LargeMessages bool
 	// Text says that the worker uses the text protocol.
 	Text bool
 	// InProcess says that the worker ends with the balancer's process.

@@ -14,8 +14,8 @@ const (
 	StreamBegun
 )
 
-// ReasonNotBegun is the failure by which a worker promises that its attempt had no effect. It returns a task with
-// StreamAwaited or CallsMethod to its place in the queue, even if that is AtMostOnce.
+// ReasonNotBegun is the failure by which a worker promises that its attempt had no effect. It returns a task to
+// its place in the queue, even if that is AtMostOnce, unless the task is durable or has StreamBegun.
 const ReasonNotBegun = string(reason.NotBegun)
 
 // RunAtMostOnce allows no attempt after one that may have begun.

@@ -33,6 +33,18 @@ const (
 // of gRPC libraries.
 const DefaultMaxPayload = 3 << 20
 
+// grpcMessageLimit is the size of the largest message that gRPC libraries receive by default, in bytes.
+const grpcMessageLimit = 4 << 20
+
+// MaxMethodMessage returns the size limit for the request and the response of a unary gRPC method, in bytes. It is
+// gRPC's own default, unless an operator has set the limit of payloads above that, or below its default.
+func MaxMethodMessage(maxPayload int) int {
+	if maxPayload < DefaultMaxPayload {
+		return maxPayload
+	}
+	return max(maxPayload, grpcMessageLimit)
+}
+
 // InvalidError is an invalid field of a request.
 type InvalidError struct {
 	// Field is the field's name in the API, e.g. "task_id".

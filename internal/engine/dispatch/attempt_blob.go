@@ -8,6 +8,7 @@ import (
 
 	"reparto/internal/core/task"
 	"reparto/internal/engine/problem"
+	"reparto/internal/wire/method"
 	"reparto/internal/wire/remedy"
 )
 
@@ -64,7 +65,17 @@ type blobReads struct {
 // blob store; 0: any.
 func (d *Dispatcher) largestPayload(r *Registration) int {
 	most := d.opt.MaxPayload
+	// With its envelope, the largest request of a method exceeds what gRPC's libraries receive by default.
+	hasMethods := method.HasUnary(r.Functions)
+	takesLargeRequests := r.LargeMessages || r.MaxPayload > 0 || r.Node != ""
+	if hasMethods && takesLargeRequests {
+		most = task.MaxMethodMessage(most)
+	}
 	switch {
+	case d.opt.Blobs == nil && (!hasMethods || takesLargeRequests):
+		return r.MaxPayload
+	case d.opt.Blobs == nil:
+		return most
 	case r.Blobs && r.MaxBlob == 0:
 		return r.MaxPayload
 	case r.Blobs:

@@ -105,6 +105,15 @@ func (m *methodTable) countName(name string, delta int, repeatable bool) {
 	}
 }
 
+// resultLimit returns the size limit for the output of r. The caller holds d.mu.
+func (s *session) resultLimit(r *Result) int {
+	limit := s.d.opt.MaxPayload
+	if len(r.Output) > limit && s.d.state.MayAnswerAsMethod(s.core, r.Token) {
+		return task.MaxMethodMessage(limit)
+	}
+	return limit
+}
+
 // limitMetadata replaces an answer with a failure if its metadata or status is too large.
 func limitMetadata(r *Result) {
 	var problem string

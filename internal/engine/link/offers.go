@@ -5,8 +5,10 @@ import (
 	"time"
 
 	linkpb "reparto/gen/reparto/link/v1"
+	"reparto/internal/core/task"
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/wire/loop"
+	"reparto/internal/wire/method"
 )
 
 // offers describes the free slots of this balancer's workers to others.
@@ -81,7 +83,7 @@ func (l *Link) readOffers() {
 			o.known[key] = known
 		}
 		if known.MaxPayloadBytes == 0 {
-			known.MaxPayloadBytes = int64(l.backend.Limits().MaxPayload)
+			known.MaxPayloadBytes = int64(l.maxPayloadOf(f.Functions))
 		}
 		known.Free = int32(f.Free)
 		o.now = append(o.now, known)
@@ -91,6 +93,15 @@ func (l *Link) readOffers() {
 	}
 	o.read = time.Now()
 	o.cost = o.read.Sub(began)
+}
+
+// maxPayloadOf returns the largest payload for workers that offer these functions, and have no limit of their own.
+func (l *Link) maxPayloadOf(functions []string) int {
+	most := l.backend.Limits().MaxPayload
+	if method.HasUnary(functions) {
+		return task.MaxMethodMessage(most)
+	}
+	return most
 }
 
 // reservedFor returns how many slots are reserved for an owner.

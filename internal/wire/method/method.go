@@ -3,7 +3,10 @@
 // under SERVICES.
 package method
 
-import "strings"
+import (
+	"slices"
+	"strings"
+)
 
 // Service returns the service of a function named /package.Service/Method. ok is false for
 // other names, and if the service is Reserved.
@@ -17,6 +20,14 @@ func Service(function string) (service string, ok bool) {
 		return "", false
 	}
 	return service, true
+}
+
+// HasUnary reports whether some of the functions is a unary method.
+func HasUnary(functions []string) bool {
+	return slices.ContainsFunc(functions, func(f string) bool {
+		_, ok := Service(f)
+		return ok
+	})
 }
 
 // Reserved reports whether a service, or another full name of protobuf, belongs to the

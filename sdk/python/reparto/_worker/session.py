@@ -71,6 +71,7 @@ class Session:
             repeats=True,
             stops_elsewhere=True,
             heartbeats=True,
+            large_messages=True,
             no_prefetch=not settings.prefetch,
             max_blob_bytes=settings.max_payload if takes_files else settings.max_in_memory,
         )

@@ -196,7 +196,7 @@ class Receive(_message.Message):
     def __init__(self, name: _Optional[str] = ..., signal: _Optional[str] = ..., or_none: bool = ..., close_inbox: bool = ..., signals: _Optional[_Iterable[str]] = ..., timeout: _Optional[str] = ...) -> None: ...
 
 class Register(_message.Message):
-    __slots__ = ["attempt", "blobs", "build", "descriptors", "exclusive_functions", "forwards", "functions", "heartbeats", "labels", "max_blob_bytes", "max_payload_bytes", "no_prefetch", "notes", "pages", "relays", "repeatable_functions", "repeats", "run_id", "running", "saves", "slots", "stops_elsewhere", "text", "worker_id"]
+    __slots__ = ["attempt", "blobs", "build", "descriptors", "exclusive_functions", "forwards", "functions", "heartbeats", "labels", "large_messages", "max_blob_bytes", "max_payload_bytes", "no_prefetch", "notes", "pages", "relays", "repeatable_functions", "repeats", "run_id", "running", "saves", "slots", "stops_elsewhere", "text", "worker_id"]
     class LabelsEntry(_message.Message):
         __slots__ = ["key", "value"]
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -213,6 +213,7 @@ class Register(_message.Message):
     FUNCTIONS_FIELD_NUMBER: _ClassVar[int]
     HEARTBEATS_FIELD_NUMBER: _ClassVar[int]
     LABELS_FIELD_NUMBER: _ClassVar[int]
+    LARGE_MESSAGES_FIELD_NUMBER: _ClassVar[int]
     MAX_BLOB_BYTES_FIELD_NUMBER: _ClassVar[int]
     MAX_PAYLOAD_BYTES_FIELD_NUMBER: _ClassVar[int]
     NOTES_FIELD_NUMBER: _ClassVar[int]
@@ -237,6 +238,7 @@ class Register(_message.Message):
     functions: _containers.RepeatedScalarFieldContainer[str]
     heartbeats: bool
     labels: _containers.ScalarMap[str, str]
+    large_messages: bool
     max_blob_bytes: int
     max_payload_bytes: int
     no_prefetch: bool
@@ -252,7 +254,7 @@ class Register(_message.Message):
     stops_elsewhere: bool
     text: bool
     worker_id: str
-    def __init__(self, worker_id: _Optional[str] = ..., functions: _Optional[_Iterable[str]] = ..., slots: _Optional[int] = ..., labels: _Optional[_Mapping[str, str]] = ..., build: _Optional[str] = ..., running: _Optional[_Iterable[_Union[RunningTask, _Mapping]]] = ..., max_payload_bytes: _Optional[int] = ..., text: bool = ..., blobs: bool = ..., max_blob_bytes: _Optional[int] = ..., descriptors: _Optional[bytes] = ..., repeatable_functions: _Optional[_Iterable[str]] = ..., run_id: _Optional[str] = ..., attempt: _Optional[int] = ..., notes: bool = ..., saves: bool = ..., stops_elsewhere: bool = ..., pages: bool = ..., repeats: bool = ..., no_prefetch: bool = ..., forwards: bool = ..., exclusive_functions: _Optional[_Iterable[str]] = ..., heartbeats: bool = ..., relays: bool = ...) -> None: ...
+    def __init__(self, worker_id: _Optional[str] = ..., functions: _Optional[_Iterable[str]] = ..., slots: _Optional[int] = ..., labels: _Optional[_Mapping[str, str]] = ..., build: _Optional[str] = ..., running: _Optional[_Iterable[_Union[RunningTask, _Mapping]]] = ..., max_payload_bytes: _Optional[int] = ..., text: bool = ..., blobs: bool = ..., max_blob_bytes: _Optional[int] = ..., descriptors: _Optional[bytes] = ..., repeatable_functions: _Optional[_Iterable[str]] = ..., run_id: _Optional[str] = ..., attempt: _Optional[int] = ..., notes: bool = ..., saves: bool = ..., stops_elsewhere: bool = ..., pages: bool = ..., repeats: bool = ..., no_prefetch: bool = ..., forwards: bool = ..., exclusive_functions: _Optional[_Iterable[str]] = ..., heartbeats: bool = ..., relays: bool = ..., large_messages: bool = ...) -> None: ...
 
 class Relayed(_message.Message):
     __slots__ = ["data", "kind", "token"]

@@ -171,7 +171,7 @@ export enum Reason {
 
   /**
    * RESOURCE_EXHAUSTED: too many outcomes wait for this client. Read faster, or have
-   * fewer tasks in flight.
+   * fewer tasks in flight. Also for a stream whose unread messages the balancer has no memory for.
    *
    * @generated from enum value: SLOW_CONSUMER = 21;
    */
@@ -547,7 +547,7 @@ export enum Reason {
   SNOOZED = 97,
 
   /**
-   * Of an attempt of a call that streams, before its first piece: the worker promises that the attempt had no
+   * Of an attempt of a call that is not stored, before its first piece: the worker promises that the attempt had no
    * effect. The call returns to its place in the queue, even if it may run only once.
    *
    * @generated from enum value: NOT_BEGUN = 761;
@@ -976,7 +976,8 @@ export enum Reason {
   UNKNOWN_METHOD = 280,
 
   /**
-   * UNIMPLEMENTED: the call has no request message, or more than one.
+   * UNIMPLEMENTED: the call of a unary method has no request message, or more than one. Or Connect or gRPC-Web has
+   * called a method that is relayed.
    *
    * @generated from enum value: NOT_UNARY = 281;
    */

@@ -12,7 +12,7 @@ from types import SimpleNamespace
 import grpc
 import pytest
 from conftest import PATIENCE, SDK, output, until
-from google.protobuf.wrappers_pb2 import StringValue
+from google.protobuf.wrappers_pb2 import Int32Value, StringValue
 from grpc import StatusCode
 
 from reparto import Services, Worker
@@ -277,6 +277,68 @@ async def test_reflection_has_the_file_and_its_imports(worker, channel, add):
         await worker.ready()
         (files,) = reflect(iter([b"\x22\x0atest.Probe"]))  # file_containing_symbol
     assert b"Again" in files and b"DoubleValue" in files
+
+
+def add_health(services, statuses, kind):
+    """Add a health servicer. Its messages have the encoding of those of grpc.health.v1."""
+
+    def check(request, context):
+        if request.value not in statuses:
+            context.abort(StatusCode.NOT_FOUND, "")
+        return Int32Value(value=statuses[request.value])
+
+    async def check_async(request, context):
+        if request.value not in statuses:
+            await context.abort(StatusCode.NOT_FOUND, "")
+        return Int32Value(value=statuses[request.value])
+
+    handler = grpc.unary_unary_rpc_method_handler(
+        check if kind == "plain" else check_async,
+        StringValue.FromString,
+        Int32Value.SerializeToString,
+    )
+    services.add_registered_method_handlers("grpc.health.v1.Health", {"Check": handler})
+
+
+SERVING, NOT_SERVING = 1, 2
+
+
+@pytest.mark.parametrize(("kind", "name"), [("plain", ""), ("async", "test.Probe")])
+async def test_instance_gets_calls_only_while_it_serves(worker, balancer, stub, add, kind, name):
+    statuses, services = {name: NOT_SERVING}, Services(worker, interceptors=[Require("x-key")])
+    add(services, lambda request, context: StringValue(value="sick"))
+    add_health(services, statuses, kind)
+    other = Worker(balancer.address)
+    add(Services(other), lambda request, context: StringValue(value="well"))
+
+    async def answers():
+        calls = [call(stub.Once, metadata=[("x-key", "1")]) for _ in range(20)]
+        return {answer[1] for answer in await asyncio.gather(*calls)}
+
+    async with worker, other:
+        await asyncio.gather(worker.ready(), other.ready())
+        assert await answers() == {"well"}
+        statuses[name] = SERVING
+        await until(lambda: not worker._runner._session._is_paused)
+        other.stop()
+        await until(lambda: not other.connected)
+        assert await answers() == {"sick"}
+        statuses[name] = NOT_SERVING
+        await until(lambda: worker._runner._session._is_paused)
+        waiting = asyncio.create_task(answers())
+        async with other:
+            assert await waiting == {"well"}
+
+
+@pytest.mark.parametrize("statuses", [{}, {"": 0}, {"": SERVING, "test.Other": NOT_SERVING}])
+async def test_instance_with_a_service_that_may_serve_gets_calls(worker, stub, add, statuses):
+    services, methods = Services(worker), {"Once": grpc.unary_unary_rpc_method_handler(plain)}
+    add_health(services, statuses, "plain")
+    add(services, plain)
+    services.add_registered_method_handlers("test.Other", methods)
+    async with worker:
+        await worker.ready()
+        assert (await call(stub.Once, "a"))[:2] == (StatusCode.OK, "a")
 
 
 def test_registration_reports_mistakes(add):

@@ -37,6 +37,8 @@ class Method(Handler):
         super().__init__(lambda payload: payload, threads=threads)
         self.name = getattr(target.unary_unary, "__qualname__", repr(target.unary_unary))
         self.function = target.unary_unary
+        # Returns the grpc.RpcMethodHandler of Health/Check beside this method, or None.
+        self.find_health_check: Callable[[], Any] = lambda: None
         self._blocking = any(not is_async(each.intercept_service) for each in interceptors)
         if self._blocking and is_async(target.unary_unary):
             raise TypeError(f"the method {self.name} is async: use grpc.aio.ServerInterceptor")

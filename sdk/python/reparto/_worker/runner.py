@@ -15,6 +15,7 @@ from .._threads import post, resolve
 from .._time import backoff
 from .._transport import release as _release
 from .handler import Handler
+from .health import Health
 from .pool import Pool
 from .session import Session
 from .settings import Settings
@@ -107,6 +108,7 @@ class Runner:
         self.registered: asyncio.Future[None] = self.loop.create_future()
         self._settings = settings
         self._pool = Pool(settings, handlers)
+        self._health = Health(handlers)
         self._run_id, self._attempts = secrets.token_hex(16), itertools.count(1)
         self._session: Session | None = None
         self._stopping: asyncio.Future[None] = self.loop.create_future()
@@ -172,6 +174,7 @@ class Runner:
         self._timer = self.loop.call_later(_TICK, self._tick)
         try:
             with self._pool.installed(), _interception.watching(self._leave_to_fake):
+                await self._health.start()
                 await (self._serve_with_processes() if self._pool.processes else self._serve())
         except WorkerError as error:
             log.error("%s", error)  # within `async with`, it may be raised only much later
@@ -179,6 +182,7 @@ class Runner:
         finally:
             self._timer.cancel()
             self._watchdog.close()
+            self._health.close()
             await self._pool.close(0 if self._given_up.done() else self._settings.grace)
 
     async def _serve_with_processes(self) -> None:
@@ -261,7 +265,9 @@ class Runner:
         try:
             if self._before_session:
                 await self._before_session(self)
-            session = Session(self._settings, self._pool, self._watchdog, self._session_changed)
+            session = Session(
+                self._settings, self._pool, self._watchdog, self._health, self._session_changed
+            )
         except NoVerdict as error:
             return None, error
         self._session = session

@@ -4,6 +4,7 @@ from typing import Any, Iterable, Mapping
 
 from .. import _keywords
 from .handler import is_async
+from .health import CHECK
 from .method import Method
 from .settings import MAX_SLOTS, check_range
 from .worker import Worker, check_function
@@ -27,6 +28,11 @@ class Services:
     Reparto repeats no call: if its worker is lost, the client gets UNAVAILABLE. It runs again
     instead if the method's idempotency_level is IDEMPOTENT or NO_SIDE_EFFECTS. That option and
     reflection need the service's _pb2 module: import it if all its messages are in other files.
+
+    If you add a health servicer, the worker calls its `Check` each second, without interceptors.
+    The whole worker pauses while the status of "", or that of every service, is NOT_SERVING.
+
+    For a server with streaming methods, use `reparto-worker --forward grpc://HOST:PORT`.
 
     Args:
         worker: A worker that has not started. It may have other handlers too.
@@ -93,5 +99,6 @@ class Services:
             check_function(function)
             method = Method(target, self._interceptors, self._threads)
             method.pool_owner = self
+            method.find_health_check = lambda: self._added.get(CHECK)
             self._worker._add(function, method)
         self._added[function] = target

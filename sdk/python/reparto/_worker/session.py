@@ -3,14 +3,16 @@
 import itertools
 import logging
 import time
-from typing import Callable
+from typing import Callable, Sequence
 
 from .._transport import release as _release
 from .._transport.standing import Standing, now
 from .._transport.stream import Stream
 from ..v1 import worker_pb2 as pb
+from . import answers as _answers
 from .elsewhere import Elsewhere
-from .method import describe
+from .health import Health
+from .method import Method, describe
 from .pool import Pool
 from .settings import Settings
 from .watchdog import Watchdog
@@ -28,10 +30,17 @@ class Session:
     """Passes frames between a stream and the pool. `changed` is called after ack and drain."""
 
     def __init__(
-        self, settings: Settings, pool: Pool, watchdog: Watchdog, changed: Callable[[], None]
+        self,
+        settings: Settings,
+        pool: Pool,
+        watchdog: Watchdog,
+        health: Health,
+        changed: Callable[[], None],
     ) -> None:
         self._settings = settings
         self._pool = pool
+        self._health = health
+        self._is_paused = False  # as last sent
         self._changed = changed
         self._silence_limit = _REGISTER_TIMEOUT
         self._leaving = False
@@ -106,6 +115,7 @@ class Session:
             self.stream.abort("the balancer did not end the stream")
         elif self.ack and not self.closed_at:
             self._elsewhere.tick()
+            self._send_pause()
             self._close_if_drained()
 
     def _receive(self, encoded: bytes) -> None:
@@ -130,7 +140,8 @@ class Session:
             heartbeat = pb.Heartbeat(probe=probe)
             self.stream.send(pb.WorkRequest(heartbeat=heartbeat).SerializeToString())
         if tasks := frame.assign_tasks:
-            self._pool.add(tasks, standing=self._standing)
+            accepted = self._give_back_calls(tasks) if self._is_paused else tasks
+            self._pool.add(accepted, standing=self._standing)
         for cancel in frame.cancel_tasks:
             if not cancel.elsewhere:
                 self._pool.cancel(cancel.token, cancel.reason or "CANCELLED")
@@ -152,11 +163,32 @@ class Session:
         self.stream.configure(
             max_items=limits.max_frame_tasks, max_bytes=limits.max_message_bytes, idle=interval
         )
+        self._send_pause()
         self._changed()  # a drain goes first, so that the answers make no room for new tasks
         self._pool.outputs.attach(self.stream.send, ack)  # items go before their result
         self._pool.answers.attach(self.stream.send, ack)
         functions, address = ", ".join(self._pool.handlers), self._settings.endpoint.address
         log.info("worker %s offers %s at %s", self._settings.id, functions, address)
+
+    def _send_pause(self) -> None:
+        """Tell the balancer if the worker's health has changed; see PAUSING in worker.proto."""
+        if self._health.is_paused != self._is_paused:
+            self._is_paused = self._health.is_paused
+            pause = pb.Pause(paused=self._is_paused)
+            self.stream.send(pb.WorkRequest(pause=pause).SerializeToString())
+
+    def _give_back_calls(self, tasks: Sequence[pb.AssignTask]) -> list[pb.AssignTask]:
+        """Refuse the calls of gRPC methods that were on their way, and return the other tasks."""
+        others = []
+        for task in tasks:
+            if isinstance(self._pool.handlers.get(task.function), Method):
+                failure = pb.Failure(reason="NOT_BEGUN", message="the server is not ready")
+                if task.enqueue_time_us:
+                    failure.reason, failure.retry = "CANCELLED", True
+                self._pool.answers.add(task.token, _answers.encode(task, failure))
+            else:
+                others.append(task)
+        return others
 
     def _close_if_drained(self) -> None:
         if self.drain and not self.closed_at and not self._pool.held:

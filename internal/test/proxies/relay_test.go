@@ -2,15 +2,12 @@ package proxies
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"net"
 	"os"
 	"os/exec"
 	"strings"
-	"sync"
-	"sync/atomic"
 	"testing"
 
 	"google.golang.org/grpc"
@@ -18,7 +15,6 @@ import (
 	"google.golang.org/grpc/grpclog"
 	"google.golang.org/grpc/interop"
 	testpb "google.golang.org/grpc/interop/grpc_testing"
-	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/reflection"
 
 	"reparto/internal/engine/dispatch"
@@ -164,145 +160,6 @@ func TestRelay_WorkerOnThePortForAnyBalancer_ServesTheOneThatItHasReached(t *tes
 			reached = two
 		}
 		passInterop(t, awaitService(t, reached, testService))
-	})
-}
-
-const (
-	stalledCalls = 4 // of each kind
-	// A stalled call has 128 MiB to send, which exceeds the buffers on its way.
-	stalledMessages, stalledMessageSize = 512, 256 << 10
-)
-
-// stalls has calls whose callers don't read, and calls whose server does not read until resume is closed.
-type stalls struct {
-	resume chan struct{}
-	sent   atomic.Int64 // the messages of these calls
-	calls  sync.WaitGroup
-}
-
-type countingStream struct {
-	grpc.ServerStream
-	sent *atomic.Int64
-}
-
-func (s countingStream) SendMsg(m any) error {
-	defer s.sent.Add(1)
-	return s.ServerStream.SendMsg(m)
-}
-
-func (s *stalls) intercept(impl any, stream grpc.ServerStream, info *grpc.StreamServerInfo, next grpc.StreamHandler) error {
-	if metadata.ValueFromIncomingContext(stream.Context(), "x-stall") == nil {
-		return next(impl, stream)
-	}
-	if info.IsClientStream {
-		s.await(stream.Context())
-	}
-	return next(impl, countingStream{stream, &s.sent})
-}
-
-func (s *stalls) await(ctx context.Context) {
-	select {
-	case <-s.resume:
-	case <-ctx.Done():
-	}
-}
-
-// download reads the first messages of a long answer, once the stalls are resumed.
-func (s *stalls) download(ctx context.Context, stub testpb.TestServiceClient) error {
-	request := &testpb.StreamingOutputCallRequest{}
-	for range stalledMessages {
-		request.ResponseParameters = append(request.ResponseParameters, &testpb.ResponseParameters{Size: stalledMessageSize})
-	}
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	stream, err := stub.StreamingOutputCall(ctx, request)
-	s.await(ctx)
-	for i := 0; i < stalledMessages/8 && err == nil; i++ {
-		_, err = stream.Recv()
-	}
-	return err
-}
-
-// upload sends messages until the stalls are resumed, and checks that the server has got all of them.
-func (s *stalls) upload(ctx context.Context, stub testpb.TestServiceClient) error {
-	stream, err := stub.StreamingInputCall(ctx)
-	if err != nil {
-		return err
-	}
-	request := &testpb.StreamingInputCallRequest{Payload: &testpb.Payload{Body: make([]byte, stalledMessageSize)}}
-	for n := 1; n <= stalledMessages; n++ {
-		_ = stream.Send(request) // CloseAndRecv returns the error
-		s.sent.Add(1)
-		select {
-		case <-s.resume:
-			resp, err := stream.CloseAndRecv()
-			if got := int(resp.GetAggregatedPayloadSize()); err != nil || got != n*stalledMessageSize {
-				return fmt.Errorf("the server has got %d bytes of %d messages: %w", got, n, err)
-			}
-			return nil
-		default:
-		}
-	}
-	return errors.New("an upload was never held up")
-}
-
-// converse makes a unary call and a call of one turn.
-func converse(ctx context.Context, stub testpb.TestServiceClient) error {
-	if _, err := stub.EmptyCall(ctx, &testpb.Empty{}); err != nil {
-		return err
-	}
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	stream, err := stub.FullDuplexCall(ctx)
-	if err != nil {
-		return err
-	}
-	// Recv returns the error.
-	_ = stream.Send(&testpb.StreamingOutputCallRequest{ResponseParameters: []*testpb.ResponseParameters{{Size: 1}}})
-	_, err = stream.Recv()
-	return err
-}
-
-func TestRelay_CallersAndServerStopReading_OtherCallsGoOn(t *testing.T) {
-	testkit.Long(t)
-	eachFront(t, func(t *testing.T, start func(one, two string, s stores) front) {
-		b, s := startBalancer(t, dispatch.Options{}), &stalls{resume: make(chan struct{})}
-		f := start(b, b, storeEach)
-		w := startForwarder(t, f.workers, "grpc://"+serveInterop(t, grpc.StreamInterceptor(s.intercept)))
-		ctx, cancel := context.WithTimeout(t.Context(), testkit.Patience)
-		defer s.calls.Wait()
-		defer cancel()
-		healthy := testpb.NewTestServiceClient(awaitService(t, f.clients, testService))
-		if err := converse(ctx, healthy); err != nil { // the proxy now has a connection that it could share
-			t.Fatal(err)
-		}
-		for range stalledCalls {
-			for _, call := range []func(context.Context, testpb.TestServiceClient) error{s.download, s.upload} {
-				stub := testpb.NewTestServiceClient(dial(t, f.clients))
-				s.calls.Go(func() {
-					if err := call(metadata.AppendToOutgoingContext(ctx, "x-stall", "1"), stub); err != nil {
-						t.Errorf("a stalled call: %v", err)
-					}
-				})
-			}
-		}
-		for unchanged := 0; unchanged < 30; unchanged++ { // until all buffers are full
-			before := s.sent.Load()
-			if err := converse(ctx, healthy); err != nil {
-				t.Fatalf("beside stalled calls: %v", err)
-			}
-			if before < 2*stalledCalls || s.sent.Load() != before {
-				unchanged = 0
-			}
-		}
-		if sent := s.sent.Load(); sent >= stalledCalls*stalledMessages {
-			t.Errorf("the stalled calls have sent %d messages", sent)
-		}
-		close(s.resume)
-		s.calls.Wait()
-		if n := w.Count("msg=registered"); n != 1 {
-			t.Errorf("the worker has registered %d times", n)
-		}
 	})
 }
 

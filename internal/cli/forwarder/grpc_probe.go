@@ -9,6 +9,7 @@ import (
 	"net"
 
 	"golang.org/x/net/http2"
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/status"
@@ -20,7 +21,15 @@ func (h *grpcHandler) probe(ctx context.Context) error {
 	ctx, call := observe(ctx)
 	service := h.server.healthService
 	request := &healthpb.HealthCheckRequest{Service: service}
-	resp, err := healthpb.NewHealthClient(h.conn).Check(h.server.outgoing(ctx), request)
+	client := healthpb.NewHealthClient(h.conn)
+	resp, err := client.Check(h.server.outgoing(ctx), request)
+	if !call.hasBegun.Load() {
+		if err := h.server.diagnose(ctx); err != nil {
+			return err
+		}
+		// The server has just begun to take connections, and gRPC is between two attempts.
+		resp, err = client.Check(h.server.outgoing(ctx), request, grpc.WaitForReady(true))
+	}
 	code := status.Code(err)
 	isRefused := code == codes.Unauthenticated || code == codes.PermissionDenied
 	switch {
@@ -30,8 +39,6 @@ func (h *grpcHandler) probe(ctx context.Context) error {
 		return fmt.Errorf("its health service says %v", resp.GetStatus())
 	case ctx.Err() != nil:
 		return context.Cause(ctx)
-	case !call.hasBegun.Load():
-		return h.server.diagnose(ctx)
 	case isRefused && h.server.Token != nil:
 		return fmt.Errorf("it refuses the token of --forward-token-file: %w", err)
 	case service == "" && (isRefused || code == codes.Unimplemented || code == codes.NotFound):
@@ -48,15 +55,16 @@ func (h *grpcHandler) probe(ctx context.Context) error {
 
 var errClosesConnections = errors.New("it closes connections without an answer: check that this is its port for gRPC")
 
-// diagnose returns why gRPC gets no connection to the server. It returns a mismatchError only for what the server has
-// sent, since a container's port closes all connections while its server starts.
+// diagnose returns why gRPC gets no connection to the server, or nil if it would get one now. It returns a
+// mismatchError only for what the server has sent, since a container's port closes all connections while its
+// server starts.
 func (s *GRPCServer) diagnose(ctx context.Context) error {
 	err := s.greet(ctx, s.hasTLS)
 	_, isUntrusted := errors.AsType[*tls.CertificateVerificationError](err)
 	_, isPlain := errors.AsType[tls.RecordHeaderError](err)
 	switch {
 	case err == nil:
-		return errors.New("it has only just begun to take connections")
+		return nil
 	case ctx.Err() != nil:
 		return context.Cause(ctx)
 	case isUntrusted:

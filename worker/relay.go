@@ -75,7 +75,7 @@ func brokenRelay(err error) error {
 		return status.Error(codes.ResourceExhausted, err.Error())
 	case errors.Is(err, relay.ErrSessionEnded), errors.Is(err, relay.ErrProtocol), errors.Is(err, errRelayDrained):
 		return status.Error(codes.Unavailable, err.Error())
-	case err == io.EOF:
+	case errors.Is(err, io.EOF):
 		return status.Error(codes.Canceled, "the call has ended")
 	}
 	return status.Error(codes.Canceled, err.Error()) // the balancer has ended the call

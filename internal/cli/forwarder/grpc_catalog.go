@@ -175,7 +175,7 @@ func openReflection(ctx context.Context, conn *grpc.ClientConn) (r *reflection, 
 }
 
 func (r *reflection) ask(req *reflectionpb.ServerReflectionRequest) (*reflectionpb.ServerReflectionResponse, error) {
-	if err := r.stream.SendMsg(req); err != nil && err != io.EOF { // for EOF, RecvMsg returns the reason
+	if err := r.stream.SendMsg(req); err != nil && !errors.Is(err, io.EOF) { // for EOF, RecvMsg returns the reason
 		return nil, err
 	}
 	resp := new(reflectionpb.ServerReflectionResponse)

@@ -3,6 +3,7 @@ package forwarder
 import (
 	"cmp"
 	"context"
+	"errors"
 	"io"
 	"log/slog"
 	"sync/atomic"
@@ -124,7 +125,7 @@ func relayRequests(caller grpc.ServerStream, server grpc.ClientStream) {
 	for {
 		var message wire.Raw
 		err := caller.RecvMsg(&message)
-		if err == io.EOF {
+		if errors.Is(err, io.EOF) {
 			_ = server.CloseSend()
 		}
 		if err != nil || server.SendMsg(&message) != nil {
@@ -138,7 +139,7 @@ func relayRequests(caller grpc.ServerStream, server grpc.ClientStream) {
 func (h *grpcHandler) statusFor(ctx context.Context, err error) error {
 	call, code := observedIn(ctx), status.Code(err)
 	switch {
-	case err == io.EOF:
+	case errors.Is(err, io.EOF):
 		return nil
 	case call.hasStatus.Load():
 		return err

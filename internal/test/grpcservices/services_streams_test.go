@@ -2,6 +2,7 @@ package grpcservices
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"strings"
@@ -35,7 +36,7 @@ func repeatMessages(stream grpc.ServerStream) error {
 	for {
 		var m wrapperspb.StringValue
 		err := stream.RecvMsg(&m)
-		if err == io.EOF {
+		if errors.Is(err, io.EOF) {
 			return nil
 		}
 		if err != nil {
@@ -79,7 +80,7 @@ func TestServices_StreamingMethod(t *testing.T) {
 			stream := b.openChat(b.ctx, "Both")
 			b.want(say(stream, "a"), "a")
 			_ = stream.CloseSend() // it never fails
-			if r := hear(stream); r.err != io.EOF {
+			if r := hear(stream); !errors.Is(r.err, io.EOF) {
 				b.Fatal(r)
 			}
 			const info = "{/test.Chat/Both true true}"
@@ -129,7 +130,7 @@ func TestServices_StreamingMethod(t *testing.T) {
 			leave()
 			b.wantError(testkit.Receive(b, "the first method ends", ended), codes.Canceled, "")
 			kill()
-			testkit.Receive(b, "the second method ends", ended)
+			b.wantError(testkit.Receive(b, "the second method ends", ended), codes.Unavailable, "")
 			if err := hear(second).err; status.Code(err) != codes.Unavailable {
 				b.Error(err)
 			}

@@ -231,7 +231,7 @@ func TestRelay_ServerActsBeforeTheRequestsEnd_CallerSeesItAtOnce(t *testing.T) {
 			t.Fatalf("the headers are %v, %v", header, err)
 		}
 		cancel()
-		if err := testkit.Receive(t, "the server learns that the caller has left", left); err != context.Canceled {
+		if err := testkit.Receive(t, "the server learns that the caller has left", left); !errors.Is(err, context.Canceled) {
 			t.Errorf("the server's call ends with %v", err)
 		}
 	})

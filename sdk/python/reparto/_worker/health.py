@@ -2,7 +2,8 @@
 
 import asyncio
 import logging
-from typing import Any, Mapping, cast
+from collections.abc import Mapping
+from typing import Any, cast
 
 from google.protobuf.wrappers_pb2 import Int32Value, StringValue
 

@@ -3,6 +3,9 @@ package server
 import (
 	"context"
 	"fmt"
+	"net/http"
+	"net/url"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -149,6 +152,28 @@ func TestRelay_LimitsAndPauses_AreThoseOfTheRoute(t *testing.T) {
 			t.Errorf("the calls of the route are %v", rates)
 		}
 	})
+}
+
+func TestRelay_Calls_ShowInTheConsoleAndTheMetricsUnderTheirRoute(t *testing.T) {
+	b := serve(t, Options{HTTP: HTTP{Address: "127.0.0.1:0"}})
+	b.serveRelay(2)
+	b.openEcho(t.Context())
+	if _, err := relaytest.Invoke(t.Context(), b.conn, relaytest.Echo, nil); err != nil {
+		t.Fatal(err)
+	}
+	_, err := relaytest.Invoke(t.Context(), b.conn, relaytest.Route+"Invented", nil)
+	wantEnd(t, err, "Unimplemented", "Invented")
+	_, metrics := b.request("GET", "/metrics", nil)
+	counted := regexp.MustCompile(`(?m)^reparto_\w+\{.*function="/test.Relay/".*\} [1-9].*$`).FindAllString(metrics, -1)
+	for _, want := range []string{"running", `outcome="succeeded"`, `state="FAILED"`} {
+		if !strings.Contains(strings.Join(counted, "\n"), want) || strings.Contains(metrics, "Invented") {
+			t.Errorf("the metrics lack %s, or have the caller's name of a method: %q", want, counted)
+		}
+	}
+	resp, page := b.request("GET", "/console/function?name="+url.QueryEscape(relaytest.Route), nil)
+	if resp.StatusCode != http.StatusOK || !strings.Contains(page, "Invented") {
+		t.Errorf("the route's page has the status %s, or lacks the latest error", resp.Status)
+	}
 }
 
 func TestRelay_WorkerOnlyBehindTheLink_WaitsAndSaysWhy(t *testing.T) {

@@ -8,6 +8,7 @@ import (
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/api/auth"
 	"reparto/internal/wire/forward"
+	"reparto/internal/wire/method"
 )
 
 // entry is a page in the menu or the footer.
@@ -55,10 +56,10 @@ func (p *page) land(w http.ResponseWriter) {
 // MaySearch reports whether the caller may list tasks.
 func (d *pageData) MaySearch() bool { return d.May.Observe || d.May.Submit }
 
-// MayEnqueue reports whether pages offer a new task of a function. An HTTP server takes requests, and no tasks.
+// MayEnqueue reports whether pages offer a new task of a function. An HTTP server and a route take no tasks.
 func (d *pageData) MayEnqueue(function string) bool {
 	isAllowed := d.Caller == nil || auth.Matches(d.Caller.GetSubmit(), function)
-	return isAllowed && !forward.IsFunction(function)
+	return isAllowed && !forward.IsFunction(function) && !method.IsRoute(function)
 }
 
 func (p *page) links(entries []entry) (all []link) {

@@ -1,6 +1,7 @@
 package grpcport
 
 import (
+	"context"
 	"log/slog"
 	"slices"
 	"strings"
@@ -12,6 +13,8 @@ import (
 	"reparto/internal/api"
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/test/testkit"
+	"reparto/internal/test/testkit/relaytest"
+	"reparto/worker"
 )
 
 // slowPool has a worker on a slow link, which has the first turn, and one on a fast link.
@@ -97,5 +100,26 @@ func TestCongestion_EachTaskLeavesWithinASecond_TurnsStayExact(t *testing.T) {
 		if p.log.String() != "" {
 			t.Errorf("the log has:\n%s", p.log)
 		}
+	})
+}
+
+func TestCongestion_RelayedCallFillsTheLink_IsNoUnsentTask(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		log := &testkit.Output{}
+		h := serve(t, dispatch.Options{Log: log.Logger(slog.LevelWarn)}, api.Options{})
+		far := h.overSlowLink()
+		stop := testkit.Background(t, func(ctx context.Context) error {
+			return worker.Run(ctx, far.conn, relaytest.Handlers(nil), worker.Options{Log: slog.New(slog.DiscardHandler)})
+		})
+		time.Sleep(time.Second)
+		began := time.Now()
+		const size = 5 * slowRate
+		if got, err := relaytest.Invoke(h.ctx, h.conn, relaytest.Echo, make([]byte, size)); len(got) != size {
+			t.Errorf("got %d bytes: %v", len(got), err)
+		}
+		if took := time.Since(began); took < 4*time.Second || log.String() != "" {
+			t.Errorf("after %v, the log has:\n%s", took, log)
+		}
+		_ = stop()
 	})
 }

@@ -106,6 +106,7 @@ func start(t testing.TB, o server.Options) *balancer {
 	text := "principals:\n"
 	for name, rights := range map[string]string{
 		"root": `submit: ["*"], work: ["*"], administer: true`, "shop": `submit: ["/test.A/*", "/shop.*"]`, "other": `submit: [sum], work: ["/other.*"]`,
+		"getter": `submit: ["/routed.A/Get"]`,
 	} {
 		text += fmt.Sprintf("  - {name: %s, tokens: [\"sha256:%x\"], %s}\n", name, sha256.Sum256([]byte(name)), rights)
 	}

@@ -93,6 +93,7 @@ func TestBalancer_FilledUntilItRefuses_StaysWithinItsMemory(t *testing.T) {
 
 type balancer struct {
 	t             *testing.T
+	process       *testkit.Process
 	address, site string
 	conn          *grpc.ClientConn
 	tasks         pb.TaskServiceClient
@@ -105,7 +106,7 @@ func start(t *testing.T) *balancer { return startWith(t, memory) }
 func startWith(t *testing.T, memory int) *balancer {
 	p, address := testkit.StartBalancer(t, binaries.Path(t, "balancer"), "--memory", strconv.Itoa(memory), "--store", "file:"+t.TempDir(),
 		"--store-memory", "2MiB", "--pprof", "--max-streams", "100000", "--keep-outcomes", "1ms", "--send-limit", "10m", "--store-limit", "1m", "--heartbeat", "1m")
-	b := &balancer{t: t, address: address, site: "http://" + p.WaitLine(`listening for HTTP.*address=(\S+)`)[1]}
+	b := &balancer{t: t, process: p, address: address, site: "http://" + p.WaitLine(`listening for HTTP.*address=(\S+)`)[1]}
 	b.ctx, b.end = context.WithTimeout(t.Context(), 3*testkit.Patience)
 	b.conn = b.dial(t.Context())
 	b.tasks = pb.NewTaskServiceClient(b.conn)

@@ -110,6 +110,7 @@ func (f *findings) checkPromises() {
 	f.dropUnprovedShortages()
 	f.checkNoDamage()
 	f.checkCarts()
+	f.checkRelayed()
 	for _, s := range f.history.stories {
 		f.checkNoGapInSaves(s)
 		f.checkLossOfSavesIsReal(s)

@@ -223,6 +223,9 @@ func (h *history) answeredLate(id string, answer *pb.Saved) {
 
 // noteSession records a line of a balancer's log about a worker. The caller holds h.mu.
 func (h *history) noteSession(balancer *life, message, sessionID, workerID string) {
+	if strings.HasSuffix(workerID, relayWorker) { // it takes no task of a story
+		return
+	}
 	if message == "worker registered" {
 		h.sessions = append(h.sessions, &session{span{h.now(), never}, sessionID, balancer, processOf(workerID), never})
 		return

@@ -81,6 +81,7 @@ const (
 	deploys       feature = "deploys"      // see deploys_test.go
 	merges        feature = "merges"       // see merges_test.go
 	streams       feature = "streams"      // see streams_test.go
+	relays        feature = "relays"       // see relays_test.go
 	lostHolders   feature = "lost holders" // see lost_holders_test.go; only the theme "cancels" has it
 )
 
@@ -91,7 +92,7 @@ var featureShares = map[feature]int{
 	ticks: 40, output: 40, owners: 50, backlogs: 30, reminders: 40, probes: 40, runs: 25, questions: 35, repeats: 70,
 	floods: 30, lateSaves: 35, newTimes: 35, signals: 25, peeks: 35, options: 35, uniques: 45, newLives: 25,
 	repeatedSteps: 60, slowDisk: 20, replicas: 10, setbacks: 10, ballast: 3, surges: 3, rushes: 75,
-	deploys: 15, smallWrites: 60, merges: 8, streams: 35,
+	deploys: 15, smallWrites: 60, merges: 8, streams: 35, relays: 30,
 }
 
 // The functions. Each of the last five has the limits that its name says.

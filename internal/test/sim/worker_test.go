@@ -53,6 +53,9 @@ func (w *world) newWorker(number int) *process {
 		token, _ := dial.Token(w.token("workers"), proxyAddress)
 		options := append(worker.DialOptions(nil), w.dialer(l.host, o.ID), token, grpc.WithChainStreamInterceptor(w.tapStreams(p, l), l.freezeStream))
 		l.ready()
+		if w.plan.has(relays) {
+			defer w.serveRelayed(l, o.ID, plan.Serves)()
+		}
 		if plan.Serves == everyBalancer {
 			_ = worker.RunAll(l.ctx, worker.Balancers{Target: "localhost:9090", DialOptions: options, Resolver: w}, handlers, o)
 			return

@@ -121,12 +121,22 @@ func (r *Registry) collect(sets map[string]*Set, visible func(function string) b
 	defer r.mu.RUnlock()
 	for service, offers := range r.services {
 		for _, o := range slices.Backward(offers) {
-			if slices.ContainsFunc(o.methods, visible) {
+			if o.isVisible(service, visible) {
 				sets[service] = o.set
 				break
 			}
 		}
 	}
+}
+
+// isVisible reports whether a client may see some method of the offer. A route stands for all methods of its service.
+func (o *offer) isVisible(service string, visible func(function string) bool) bool {
+	if slices.ContainsFunc(o.methods, visible) {
+		return true
+	}
+	route := method.Route(service)
+	return slices.Contains(o.methods, route) &&
+		o.set.hasMethod(service, func(name string) bool { return visible(route + name) })
 }
 
 // Services returns the names of the services, in order.

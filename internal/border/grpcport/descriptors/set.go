@@ -144,6 +144,36 @@ func (s *Set) defining(name string) *file {
 	return nil
 }
 
+// hasMethod reports whether the name of some method of a defined service matches.
+func (s *Set) hasMethod(service string, matches func(name string) bool) (found bool) {
+	const serviceField, methodField = 6, 2
+	f := s.defining(service)
+	ownName := service[strings.LastIndexByte(service, '.')+1:]
+	eachValue(f.encoded, serviceField, func(encoded []byte) {
+		if nameOf(encoded) != ownName {
+			return
+		}
+		eachValue(encoded, methodField, func(m []byte) { found = found || matches(nameOf(m)) })
+	})
+	return found
+}
+
+// nameOf returns the name in the descriptor of a service or a method.
+func nameOf(encoded []byte) (name string) {
+	eachValue(encoded, 1, func(v []byte) { name = string(v) })
+	return name
+}
+
+// eachValue is eachField for one field. It stops where b is malformed.
+func eachValue(b []byte, field protowire.Number, f func([]byte)) {
+	_ = eachField(b, func(number protowire.Number, v []byte) error {
+		if number == field {
+			f(v)
+		}
+		return nil
+	})
+}
+
 // withImports returns a file, followed by all that it imports directly or indirectly. It
 // omits the files in seen, and adds the others to it.
 func (s *Set) withImports(f *file, seen map[*file]bool) (encoded [][]byte) {

@@ -73,8 +73,10 @@ func brokenRelay(err error) error {
 		return status.FromContextError(err).Err()
 	case errors.Is(err, relay.ErrTooLarge):
 		return status.Error(codes.ResourceExhausted, err.Error())
-	case errors.Is(err, relay.ErrSessionEnded), errors.Is(err, relay.ErrProtocol), errors.Is(err, errRelayDrained):
+	case errors.Is(err, relay.ErrSessionEnded), errors.Is(err, relay.ErrProtocol):
 		return status.Error(codes.Unavailable, err.Error())
+	case errors.Is(err, errRelayDrained), errors.Is(err, errDrainTimeout), errors.Is(err, errStopping):
+		return status.Error(codes.Unavailable, errRelayDrained.Error())
 	case errors.Is(err, io.EOF):
 		return status.Error(codes.Canceled, "the call has ended")
 	}

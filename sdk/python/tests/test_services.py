@@ -11,7 +11,7 @@ from types import SimpleNamespace
 
 import grpc
 import pytest
-from conftest import PATIENCE, SDK, output, until
+from conftest import PATIENCE, SDK, output, until, until_task
 from google.protobuf.wrappers_pb2 import Int32Value, StringValue
 from grpc import StatusCode
 
@@ -328,6 +328,24 @@ async def test_instance_gets_calls_only_while_it_serves(worker, balancer, stub, 
         waiting = asyncio.create_task(answers())
         async with other:
             assert await waiting == {"well"}
+
+
+async def test_sick_instance_gives_back_what_waited_for_it(worker, client, stub, add, caplog):
+    statuses, services, runs = {"": SERVING}, Services(worker), []
+    add(services, lambda request, context: runs.append(statuses[""]) or request)
+    add_health(services, statuses, "plain")
+    async with worker:
+        await worker.ready()
+    statuses[""] = NOT_SERVING
+    task_id = await client.enqueue("/test.Probe/Once", b"", max_attempts=1)
+    waiting = asyncio.create_task(call(stub.Once, "a"))
+    async with worker:
+        await worker.ready()
+        await until_task(client, task_id, lambda info: info.attempt)
+        statuses[""] = SERVING
+        assert (await waiting)[:2] == (StatusCode.OK, "a")
+        await until(lambda: len(runs) == 2)
+    assert runs == [SERVING, SERVING] and "no connection" not in caplog.text
 
 
 @pytest.mark.parametrize("statuses", [{}, {"": 0}, {"": SERVING, "test.Other": NOT_SERVING}])

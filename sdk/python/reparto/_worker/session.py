@@ -9,6 +9,7 @@ from .._transport import release as _release
 from .._transport.standing import Standing, now
 from .._transport.stream import Stream
 from ..v1 import worker_pb2 as pb
+from ..v1.task_pb2 import Failure
 from . import answers as _answers
 from .elsewhere import Elsewhere
 from .health import Health
@@ -182,7 +183,7 @@ class Session:
         others = []
         for task in tasks:
             if isinstance(self._pool.handlers.get(task.function), Method):
-                failure = pb.Failure(reason="NOT_BEGUN", message="the server is not ready")
+                failure = Failure(reason="NOT_BEGUN", message="the server is not ready")
                 if task.enqueue_time_us:
                     failure.reason, failure.retry = "CANCELLED", True
                 self._pool.answers.add(task.token, _answers.encode(task, failure))

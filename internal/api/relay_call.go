@@ -91,7 +91,7 @@ func (r *relayedCall) cutOff(err error) error {
 }
 
 // isWhole reports whether the caller has got the whole answer.
-func (r *relayedCall) isWhole() bool { return r.worker != nil && r.worker.Err() == io.EOF }
+func (r *relayedCall) isWhole() bool { return r.worker != nil && errors.Is(r.worker.Err(), io.EOF) }
 
 func (r *relayedCall) hasLostWorker() bool {
 	return r.worker != nil && errors.Is(r.worker.Err(), relay.ErrSessionEnded)
@@ -159,10 +159,9 @@ func passRequests(m *RelayedMethod, worker *relay.Conn) {
 	for err == nil {
 		var message []byte
 		message, err = m.Caller.Recv()
-		switch err {
-		case nil:
+		if err == nil {
 			err = worker.Send(relay.Data, message)
-		case io.EOF:
+		} else if errors.Is(err, io.EOF) {
 			_ = worker.Send(relay.End, nil) // await gets the error too
 		}
 	}

@@ -93,6 +93,8 @@ func TestWire_EveryFieldOfToday_IsSent(t *testing.T) {
 	fill(reflect.ValueOf(&all).Elem())
 	all.Task.SetRun(task.Run{Parent: all.Task.Run().Parent}) // only new tasks are sent, which have saved nothing
 	all.Task.Stream = task.NoStream                          // a function with a home refuses any other
+	// The function of a gRPC method or a route has no home.
+	all.Task.HasMethodLimit, all.Task.Relayed, all.Task.HasNoTimeLimit = false, false, false
 	sent := wireTaskOf(&all.Task)
 	if got := sent.task(); !reflect.DeepEqual(got, all.Task) {
 		t.Errorf("add the new field to wire.go: %+v %+v\narrives as %+v %+v", all.Task, all.Task.Durable, got, got.Durable)

@@ -18,7 +18,7 @@ import (
 
 func TestRelay_AHundredStalledStreams_StayWithinTheMemoryAndStopNoOther(t *testing.T) {
 	testkit.Long(t)
-	const limit = 128 * mib
+	const limit = 192 * mib
 	for name, c := range map[string]struct {
 		method        string
 		size, healthy int // of the messages

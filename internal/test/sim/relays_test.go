@@ -3,6 +3,7 @@ package sim
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -79,7 +80,7 @@ func (w *world) echoRelayed(s relaytest.Stream, l *life) error {
 	})
 	for i := 0; ; i++ {
 		data, err := s.Recv()
-		if err == io.EOF {
+		if errors.Is(err, io.EOF) {
 			h.locked(func() { c.sawEnd = i })
 			return nil
 		}
@@ -171,7 +172,7 @@ func (f *findings) checkRelayed() {
 		if c.sawEnd >= 0 && f.judges(requestsWhole, false) && c.sawEnd != c.messages {
 			f.report(wholeStream, nil, "%v has ended for its handler after %d requests", c, c.sawEnd)
 		}
-		if c.err == io.EOF && f.judges(relayedIsWhole, false) && c.responses != c.messages {
+		if errors.Is(c.err, io.EOF) && f.judges(relayedIsWhole, false) && c.responses != c.messages {
 			f.report(wholeStream, nil, "%v has no error, and lacks responses", c)
 		}
 	}

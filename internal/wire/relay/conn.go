@@ -258,7 +258,7 @@ func (c *Conn) Err() error {
 // calls it after sending End, and before it reports the result.
 func (c *Conn) AwaitEnd() error {
 	<-c.done
-	if err := c.Err(); err != io.EOF {
+	if err := c.Err(); !errors.Is(err, io.EOF) {
 		return err
 	}
 	return nil
@@ -274,13 +274,16 @@ func (c *Conn) Close(cause error) {
 		return
 	}
 	c.isClosed = true
+	if errors.Is(cause, io.EOF) { // it must not pass for an orderly end
+		cause = io.ErrUnexpectedEOF
+	}
 	if !c.mux.isBalancer() || c.mux.isOver {
 		c.end(cmp.Or(cause, errClosed))
 		return
 	}
 	c.end(cmp.Or(cause, io.EOF))
 	var why []byte
-	if c.err != io.EOF {
+	if !errors.Is(c.err, io.EOF) {
 		why = []byte(cmp.Or(c.err.Error(), errClosed.Error()))
 	}
 	c.post(pb.Relayed_KIND_CLOSED, why)

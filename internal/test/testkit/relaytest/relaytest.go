@@ -3,6 +3,7 @@ package relaytest
 
 import (
 	"context"
+	"errors"
 	"io"
 
 	"google.golang.org/grpc"
@@ -47,7 +48,7 @@ func unary(_ any, _ context.Context, decode func(any) error, _ grpc.UnaryServerI
 func echo(s Stream) error {
 	for {
 		data, err := s.Recv()
-		if err == io.EOF {
+		if errors.Is(err, io.EOF) {
 			return nil
 		}
 		if err == nil {
@@ -101,7 +102,7 @@ func (c Call) Exchange(data []byte) ([]byte, error) {
 func (c Call) End() error {
 	for {
 		_, err := c.Recv()
-		if err == io.EOF {
+		if errors.Is(err, io.EOF) {
 			return nil
 		}
 		if err != nil {

@@ -107,7 +107,8 @@ func receiveOne(stream grpc.ServerStream, m *wire.Raw) error {
 		}
 	}
 	if err == nil || err == io.EOF {
-		return api.NewRefusal(codes.Unimplemented, reason.NotUnary, "a worker offers this method as a unary one: send exactly one message")
+		return api.NewRefusal(codes.Unimplemented, reason.NotUnary,
+			"a worker offers this method as a unary one: send exactly one message")
 	}
 	return err
 }

@@ -16,7 +16,8 @@ func (s *session) BeginRelay(token uint64, join func(Waiter)) bool {
 	return found
 }
 
-// relayedTurn makes relayed frames alternate with the other frames, so that neither kind starves. sendQueue.mu guards it.
+// relayedTurn makes relayed frames alternate with the other frames, so that neither kind starves.
+// sendQueue.mu guards it.
 type relayedTurn struct {
 	isDue  bool // relayed frames wait
 	isNext bool // they have let another frame pass; implies isDue

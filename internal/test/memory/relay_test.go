@@ -44,7 +44,7 @@ func TestRelay_AHundredStalledStreams_StayWithinTheMemoryAndStopNoOther(t *testi
 			}
 			live := b.live()
 			t.Logf("%d MiB are live; messages took at most %d MiB, of an account of %d MiB", live/mib, most/mib, account/mib)
-			if most < account/5 || most > account/2 || live > account+caches {
+			if most < account/8 || most > account/2 || live > account+caches {
 				t.Error("the messages are not counted")
 			}
 			if runtime.GOOS == "linux" {

@@ -36,6 +36,7 @@ type Services struct {
 	registered         map[string]service
 	interceptors       []grpc.UnaryServerInterceptor
 	streamInterceptors []grpc.StreamServerInterceptor
+	hasStreamChoice    bool // StreamInterceptor was called
 }
 
 type service struct {
@@ -61,6 +62,9 @@ func (s *Services) RegisterService(desc *grpc.ServiceDesc, impl any) {
 
 // UnaryInterceptor adds interceptors to all unary methods, like grpc.ChainUnaryInterceptor: the
 // first is the outermost. Call it before Handlers.
+//
+// An interceptor may check who calls, so Handlers then omits the streaming methods, unless you also
+// call StreamInterceptor. That may have no argument.
 func (s *Services) UnaryInterceptor(interceptors ...grpc.UnaryServerInterceptor) {
 	s.interceptors = append(s.interceptors, interceptors...)
 }
@@ -68,8 +72,11 @@ func (s *Services) UnaryInterceptor(interceptors ...grpc.UnaryServerInterceptor)
 // StreamInterceptor adds interceptors to all streaming methods, like grpc.ChainStreamInterceptor:
 // the first is the outermost. Call it before Handlers.
 func (s *Services) StreamInterceptor(interceptors ...grpc.StreamServerInterceptor) {
-	s.streamInterceptors = append(s.streamInterceptors, interceptors...)
+	s.streamInterceptors, s.hasStreamChoice = append(s.streamInterceptors, interceptors...), true
 }
+
+// offersStreams is false if the streaming methods would bypass the only interceptors.
+func (s *Services) offersStreams() bool { return len(s.interceptors) == 0 || s.hasStreamChoice }
 
 // Handlers returns a handler for each unary method that is registered by now, under the
 // name /package.Service/Method. The streaming methods of a service share one, under the name
@@ -84,7 +91,7 @@ func (s *Services) Handlers() Handlers {
 			full := "/" + name + "/" + m.MethodName
 			h[full] = (&unaryMethod{full, service.impl, m.Handler, intercept}).handle
 		}
-		if len(service.desc.Streams) > 0 {
+		if len(service.desc.Streams) > 0 && s.offersStreams() {
 			h[method.Route(name)] = (&route{service, intercept, chainStreams(s.streamInterceptors)}).handle
 		}
 	}
@@ -93,11 +100,12 @@ func (s *Services) Handlers() Handlers {
 }
 
 // Unsupported returns the full names of the registered methods that Handlers omits, in order:
-// those of services that belong to the balancer.
+// those of services that belong to the balancer, and the streaming ones that UnaryInterceptor describes.
 func (s *Services) Unsupported() (names []string) {
 	for name, info := range s.GetServiceInfo() {
 		for _, m := range info.Methods {
-			if method.Reserved(name) {
+			isStreaming := m.IsClientStream || m.IsServerStream
+			if method.Reserved(name) || isStreaming && !s.offersStreams() {
 				names = append(names, "/"+name+"/"+m.Name)
 			}
 		}

@@ -169,7 +169,8 @@ func (d *Directory) identify(ctx context.Context, now time.Time, c Credentials) 
 		}
 		return refuse(UnknownPrincipal, "no principal is named %.128q", c.Local)
 	case c.Token == "" && c.Certificate == nil:
-		return refuse(NoCredentials, "no credentials came with the call; send a token as \"authorization: Bearer TOKEN\", or use a client certificate")
+		return refuse(NoCredentials, "no credentials came with the call; send a token as \"authorization: Bearer TOKEN\" "+
+			"or \"%s: Bearer TOKEN\", or use a client certificate", Header)
 	case c.Token == "":
 		return s.byCertificate(now, c.Certificate)
 	case !looksLikeJWT(c.Token):

@@ -43,6 +43,8 @@ func (r *rules) byToken(now time.Time, token string) (Identity, error) {
 	// SHA-256, and the token is too random to guess.
 	t, ok := r.tokens[hashOf(token)]
 	switch {
+	case !ok && !strings.HasPrefix(token, tokenPrefix):
+		return refuse(BadToken, "the token is unknown; if it is for a worker's server, add Reparto's as \"%s: Bearer TOKEN\"", Header)
 	case !ok:
 		return refuse(BadToken, "the token is unknown")
 	case !t.expires.IsZero() && !now.Before(t.expires):

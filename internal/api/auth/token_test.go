@@ -59,3 +59,13 @@ func FuzzToken(f *testing.F) {
 		}
 	})
 }
+
+func TestIdentify_TokenOfAnotherServer_NamesTheOwnHeader(t *testing.T) {
+	d := newKeys(t).open(t)
+	unknown, _ := NewToken()
+	for token, isNamed := range map[string]bool{"": true, "of-the-server": true, unknown: false} {
+		if _, err := d.identify(t.Context(), noon, Credentials{Token: token}); err == nil || strings.Contains(err.Error(), Header) != isNamed {
+			t.Errorf("%q: %v", token, err)
+		}
+	}
+}

@@ -119,6 +119,7 @@ func (f *limitsFlags) run(ctx context.Context, function string) error {
 		f.noteUnshared(ctx)
 	}
 	f.noteForwarded(ctx, function)
+	f.noteRoute(ctx, function)
 	if f.asJSON() {
 		return f.json(struct {
 			Limits admin.FunctionLimits `json:"limits"`

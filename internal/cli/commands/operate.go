@@ -15,7 +15,6 @@ import (
 	"reparto/internal/cli"
 	"reparto/internal/cli/dashboard"
 	"reparto/internal/cli/display"
-	"reparto/internal/text/parse"
 	"reparto/internal/text/timespan"
 )
 
@@ -183,24 +182,6 @@ func newPause() *cobra.Command {
 		}
 		return "is paused", err
 	})
-}
-
-// noteUnknown warns of a name that may be mistyped. It stays silent unless all balancers answer.
-func (c *caller) noteUnknown(ctx context.Context, function string) {
-	var known []string
-	v := c.admin.ClusterView()
-	for f, err := range v.Functions(ctx) {
-		if err != nil {
-			return
-		}
-		if f.Workers > 0 || f.Queued > 0 || f.Scheduled > 0 || f.Running > 0 {
-			known = append(known, f.Name)
-		}
-	}
-	if of := v.Coverage(); !slices.Contains(known, function) && len(of.Silent)+len(of.Outdated)+len(of.Unasked) == 0 {
-		c.notef("no such function is known: %s has no worker and no unfinished task%s",
-			display.Clean(function), parse.Suggestion(function, known))
-	}
 }
 
 func newResume() *cobra.Command {

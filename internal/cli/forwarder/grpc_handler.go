@@ -148,7 +148,7 @@ func (h *grpcHandler) statusFor(ctx context.Context, err error) error {
 	case code == codes.DeadlineExceeded: // the server has reset the stream at its deadline
 		return context.DeadlineExceeded
 	}
-	message := "the server got the call, but has sent no status"
+	message := "the server got the call, but has broken it off and sent no status"
 	if call.hasBegun.Load() {
 		h.monitor.doubt()
 	} else {

@@ -26,7 +26,7 @@ func runComputing(ctx context.Context, b *reparto.Balancer) error {
 				return err
 			}
 		}
-	}), worker.Options{})
+	}), worker.Options{Slots: 512})
 }
 
 func TestApplication_HandlersStarveItsBalancer_WarnsAndNamesSlots(t *testing.T) {

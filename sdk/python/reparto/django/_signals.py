@@ -17,9 +17,11 @@ class Receiver(Protocol):
     """The `TaskResult` that gets a signal."""
 
     @property
-    def id(self) -> str: ...
+    def id(self) -> str:
+        ...
 
-    def _arrived(self) -> Any: ...
+    def _arrived(self) -> Any:
+        ...
 
 
 #: The first signal that waits for a commit, by thread and task ID. Only Django keeps an entry

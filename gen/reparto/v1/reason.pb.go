@@ -202,8 +202,9 @@ const (
 	// Of an attempt: the handler put the task off, which does not count as a failed attempt. Of a
 	// task: it would have expired before that time.
 	Reason_SNOOZED Reason = 97
-	// Of an attempt of a call that is not stored, before its first piece: the worker promises that the attempt had no
-	// effect. The call returns to its place in the queue, even if it may run only once.
+	// Of an attempt of a call that streams or whose function begins with a slash, before its first piece: the worker
+	// promises that the attempt had no effect. A call that is not stored returns to its place in the queue, even if it
+	// may run only once.
 	Reason_NOT_BEGUN Reason = 761
 	// Of an attempt only: another balancer ran it, and the link to that one was lost. It
 	// does not count.

@@ -38,8 +38,8 @@ func (e *entry) mayHaveServedCaller() bool {
 
 // hasNotBegun reports whether the worker promises with f that the running attempt had no effect.
 func (e *entry) hasNotBegun(f *task.Failure) bool {
-	mayReturn := e.d == nil && !e.foreign() && e.task.Stream != task.StreamBegun
-	return f.Reason == task.ReasonNotBegun && mayReturn
+	isServersCall := e.task.IsForServer() && e.d == nil && !e.foreign() && e.task.Stream != task.StreamBegun
+	return f.Reason == task.ReasonNotBegun && (e.task.Stream == task.StreamAwaited || isServersCall)
 }
 
 // afterFirstPiece says why a task with task.StreamBegun ends.

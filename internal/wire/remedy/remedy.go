@@ -94,6 +94,7 @@ var forApplication = strings.NewReplacer(
 	"raise --max-payload", program,
 	RaiseMaxPayload, program,
 	"raise the balancer's --max-message, or for a larger payload its --max-payload", program,
+	"raise the balancer's --max-message", program,
 	"raise the balancer's --blob-max", program,
 	"raise --max-ttl", program,
 	"raise --send-limit", program,

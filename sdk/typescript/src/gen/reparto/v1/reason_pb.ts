@@ -547,8 +547,9 @@ export enum Reason {
   SNOOZED = 97,
 
   /**
-   * Of an attempt of a call that is not stored, before its first piece: the worker promises that the attempt had no
-   * effect. The call returns to its place in the queue, even if it may run only once.
+   * Of an attempt of a call that streams or whose function begins with a slash, before its first piece: the worker
+   * promises that the attempt had no effect. A call that is not stored returns to its place in the queue, even if it
+   * may run only once.
    *
    * @generated from enum value: NOT_BEGUN = 761;
    */

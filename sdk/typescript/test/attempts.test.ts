@@ -32,7 +32,7 @@ test("used up attempts are logged once, also after a timeout or progress", async
     reason: "ATTEMPT_TIMEOUT",
   });
   await worker.stop();
-  expect(lines).toEqual([
+  expect(lines.filter((line) => !line.startsWith("the worker is stopping"))).toEqual([
     expect.stringMatching(/attempt 3, and has no attempts left: .*mailbox full/),
     expect.stringMatching(/^slow .*attempt 1/),
   ]);

@@ -7,4 +7,4 @@ s/dict\(ENTRY, OPTIONS=\{options\}\)/dict(ENTRY, OPTIONS=dict(namespace='', enqu
 
 # The conditions of Go's filters are pointers, and Watch is asked for all tasks.
 s/(Filter\{(IDPrefix|ParentID): )("[a-z]+")/\1new(\3)/
-s/Watched\{\}/Watched{All: true}/
+s/Watched\{(After: [0-9]+)?\}/Watched{All: true, \1}/

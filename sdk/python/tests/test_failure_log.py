@@ -17,6 +17,7 @@ __all__ = ["runs_fixture"]
 UNLOGGED = {
     "CANCELLED": "a caller has asked for it, or the task runs again",
     "HANDLER_ERROR": "the handler's own",
+    "NOT_BEGUN": "the call returns to the queue",
     "NOT_DURABLE": "the task was submitted",
     "RPC_STATUS": "the method's own",
 }

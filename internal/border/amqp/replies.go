@@ -154,7 +154,8 @@ func (p *publisher) open() (err error) {
 		if p.movesMessages {
 			purpose = "moves refused messages of"
 		}
-		if p.conn, err = p.q.dial(p.life, purpose); err != nil {
+		p.conn, err = p.q.dial(p.life, purpose)
+		if err != nil {
 			return err
 		}
 	}

@@ -20,7 +20,8 @@ type search struct {
 func (s *search) run(ctx context.Context) (err error) {
 	s.p.collecting.Lock()
 	defer s.p.collecting.Unlock()
-	if s.own, err = s.p.source.look(ctx); err != nil {
+	s.own, err = s.p.source.look(ctx)
+	if err != nil {
 		return err
 	}
 	if err := s.deleteObjects(ctx); err != nil {

@@ -103,7 +103,7 @@ func (f Function[In, Out]) Wait(ctx context.Context, c *client.Client, id string
 	return f.Result(c.Wait(ctx, id))
 }
 
-// Task returns t with the function and the payload, for calls such as EnqueueAll and Chain.
+// Task returns the options with the function and the payload, for calls such as EnqueueAll and Chain.
 func (f Function[In, Out]) Task(in In, options ...client.DurableTask) (client.DurableTask, error) {
 	t := merge(Options{}, options)
 	payload, err := f.encode(in, t.Function, t.Payload)

@@ -46,8 +46,11 @@ func TestHome_EveryWayToMakeATask_ReachesIt(t *testing.T) {
 	}
 
 	text := talk(t, other.clients)
-	text.say("TASK|t1|4\nTASK|t2|1000\n")
-	text.hear("RESULT|t1|xxxx\nRESULT|t2|" + large[:1000] + "\n") // the worker has uploaded the second result
+	// One task at a time, because the results of several tasks come in any order.
+	text.say("TASK|t1|4\n")
+	text.hear("RESULT|t1|xxxx\n")
+	text.say("TASK|t2|1000\n")
+	text.hear("RESULT|t2|" + large[:1000] + "\n") // the worker has uploaded this result
 
 	resp, err := http.Post("http://"+web+"/v1/functions/f", "text/plain", strings.NewReader("5")) //nolint:noctx // the task has a time limit
 	if err != nil {

@@ -67,6 +67,7 @@ type Tasks struct {
 	waitingReaders waitingReaders
 	pipes          *output.Pipes
 	relays         *output.Relays
+	earlyBudget    *earlyBudget
 }
 
 // Admin implements AdminService.
@@ -111,7 +112,7 @@ func New(b Backend, o Options) *Services {
 	s.Tasks.taskReads = make(chan struct{}, maxTaskReads)
 	s.Tasks.seal.store = b
 	s.Tasks.pipes = cmp.Or(o.Pipes, output.NewPipes(o.Account))
-	s.Tasks.relays = output.NewRelays(o.Account)
+	s.Tasks.relays, s.Tasks.earlyBudget = output.NewRelays(o.Account), &earlyBudget{account: o.Account}
 	s.scheduler = scheduler.New(b, s.scheduledTask, o.Scheduler)
 	s.openMonitor()
 	s.serveOthers()

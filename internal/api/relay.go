@@ -56,13 +56,8 @@ func (s *Tasks) IsRelayed(name string) bool {
 	if own.Offered {
 		return false
 	}
-	route, hasRoute := s.FindMethod(routeOf(name))
+	route, hasRoute := s.FindMethod(method.RouteOf(name))
 	return hasRoute && (route.Offered || !isKnown)
-}
-
-func routeOf(name string) string {
-	service, _ := method.Service(name)
-	return method.Route(service)
 }
 
 // NeedsGRPC returns the error for a call to a method that IsRelayed, at a border that can't relay.
@@ -92,7 +87,7 @@ func (s *Tasks) RelayMethod(ctx context.Context, m *RelayedMethod) error {
 		return err
 	}
 	defer held.Release()
-	r := newRelayedCall(c, m, s.relays.Open(t.Owner), s.limits.ReconnectWindow)
+	r := s.newRelayedCall(c, m)
 	c.relay = r
 	err = r.finish(s.submitAnd(ctx, c, 0, r.await))
 	m.Trailer = method.Decode(c.o.Metadata, method.Trailer)
@@ -125,7 +120,7 @@ func (s *Tasks) prepareRelayed(ctx context.Context, t *task.Task, m *RelayedMeth
 		return Refuse(err)
 	}
 	namePrincipal(t)
-	t.Function = routeOf(m.Method)
+	t.Function = method.RouteOf(m.Method)
 	t.AttemptTimeout = s.limits.Functions.Of(t.Function).AttemptTimeout
 	t.Stream, t.Relayed, t.HasNoTimeLimit = task.StreamAwaited, true, !hasDeadline
 	t.RunAtMostOnce()

@@ -25,6 +25,7 @@ type relayedCall struct {
 	c       *call
 	m       *RelayedMethod
 	backlog *output.RelayBacklog
+	early   *earlyRequests
 	began   time.Time
 	// reconnectWindow is how long the task may wait for a worker whose session has ended.
 	reconnectWindow time.Duration
@@ -35,27 +36,35 @@ type relayedCall struct {
 	isCutOff bool        // see dispatch.PieceWaiter
 }
 
-func newRelayedCall(c *call, m *RelayedMethod, b *output.RelayBacklog, reconnectWindow time.Duration) *relayedCall {
+func (s *Tasks) newRelayedCall(c *call, m *RelayedMethod) *relayedCall {
+	owner := c.batch[0].Task.Owner
 	return &relayedCall{
-		c: c, m: m, backlog: b, began: time.Now(), reconnectWindow: max(reconnectWindow, 0),
-		opened: make(chan *relay.Conn, 1),
+		c: c, m: m, backlog: s.relays.Open(owner), early: s.earlyBudget.open(owner, m), began: time.Now(),
+		reconnectWindow: max(s.limits.ReconnectWindow, 0), opened: make(chan *relay.Conn, 1),
 	}
 }
 
 // await relays the call until it has a verdict. It is the await of submitAnd.
 func (r *relayedCall) await(ctx context.Context) error {
-	var workerEnded <-chan struct{}
-	var drained, verdictOverdue <-chan time.Time
+	var workerEnded, earlyRefused <-chan struct{}
+	var drained, verdictOverdue, mustReadAhead <-chan time.Time
 	draining := r.m.Draining
+	if !r.early.holdWindow() {
+		mustReadAhead = time.After(readAheadAfter)
+	}
 	for {
 		select {
 		case <-r.c.done:
 			return nil
 		case <-ctx.Done():
 			return status.FromContextError(ctx.Err()).Err()
+		case <-mustReadAhead:
+			earlyRefused = r.early.readAhead()
+		case <-earlyRefused:
+			return r.cutOff(errEarlyFull())
 		case r.worker = <-r.opened:
 			r.splice()
-			workerEnded = r.worker.Done()
+			workerEnded, mustReadAhead, earlyRefused = r.worker.Done(), nil, nil
 		case <-workerEnded:
 			workerEnded = nil
 			if r.hasLostWorker() { // the verdict counts the loss against that worker
@@ -100,6 +109,7 @@ func (r *relayedCall) hasLostWorker() bool {
 // finish frees the call, and returns its status. err is the result of submitAnd.
 func (r *relayedCall) finish(err error) error {
 	defer r.backlog.Close()
+	defer r.early.release()
 	select {
 	case r.worker = <-r.opened:
 	default:
@@ -142,23 +152,24 @@ func brokenRelay(err error) error {
 
 // splice begins to pass messages both ways.
 func (r *relayedCall) splice() {
-	m, worker, backlog := r.m, r.worker, r.backlog
+	m, worker, backlog, early := r.m, r.worker, r.backlog, r.early
+	early.release()
 	worker.OnUsage(func(u relay.Usage) error {
 		if u.LacksCredit {
 			u.Bytes += m.Window
 		}
 		return backlog.Resize(u.Bytes)
 	})
-	m.Go(func() { passRequests(m, worker) })
+	m.Go(func() { passRequests(m.Method, early, worker) })
 	m.Go(func() { worker.Close(passResponses(worker, m.Caller, backlog)) })
 }
 
 // passRequests sends End only after the caller's own, so that a service never takes a part of the requests for all.
-func passRequests(m *RelayedMethod, worker *relay.Conn) {
-	err := worker.Send(relay.Head, []byte(m.Method))
+func passRequests(methodName string, requests *earlyRequests, worker *relay.Conn) {
+	err := worker.Send(relay.Head, []byte(methodName))
 	for err == nil {
 		var message []byte
-		message, err = m.Caller.Recv()
+		message, err = requests.next()
 		if err == nil {
 			err = worker.Send(relay.Data, message)
 		} else if errors.Is(err, io.EOF) {

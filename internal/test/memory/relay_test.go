@@ -11,6 +11,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	pb "reparto/gen/reparto/v1"
 	"reparto/internal/test/testkit"
 	"reparto/internal/test/testkit/relaytest"
 	"reparto/worker"
@@ -77,6 +78,31 @@ func TestRelay_IdleStreams_CountWhatTheyTake(t *testing.T) {
 	if t.Logf("each stream takes %d bytes, and counts %d", live/streams, counted/streams); live > counted {
 		t.Error("the streams are not counted")
 	}
+}
+
+func TestRelay_ThousandsOfWaitingCallsWithRequests_StayWithinTheMemory(t *testing.T) {
+	testkit.Long(t)
+	const limit = 512 * mib
+	b := startWith(t, limit)
+	defer b.end()
+	b.serveRelay()
+	_, err := pb.NewAdminServiceClient(b.conn).PauseFunction(b.ctx, &pb.PauseFunctionRequest{Function: relaytest.Route})
+	b.must(err)
+	request := make([]byte, 120_000) // it fits into the window, so Send does not wait for the balancer
+	for range 4000 {
+		call, err := relaytest.Begin(b.ctx, b.conn, relaytest.Echo)
+		b.must(err)
+		_ = call.Send(request) // the balancer may have refused the call
+	}
+	b.echo(b.conn, relaytest.Unary, 10_000)
+	if runtime.GOOS == "linux" {
+		peak := b.peakBytes(b.process)
+		if t.Logf("the process took at most %d MiB", peak/mib); peak > limit {
+			t.Error("that is above --memory")
+		}
+	}
+	b.end()
+	testkit.Eventually(t, "no request is counted", func() bool { return b.counted("(?:calls|readers)") == 0 })
 }
 
 // serveRelay starts a worker with the service of relaytest, whose method Own sends its headers and never reads.

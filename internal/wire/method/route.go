@@ -10,6 +10,12 @@ import (
 // see RELAYED CALLS in worker.proto.
 func Route(service string) string { return "/" + service + "/" }
 
+// RouteOf returns the route of the service that a method belongs to. For any other name, no worker offers the result.
+func RouteOf(name string) string {
+	service, _ := Service(name)
+	return Route(service)
+}
+
 // ServiceOfRoute reverses Route. ok is false for other functions, and if the service is Reserved.
 func ServiceOfRoute(function string) (service string, ok bool) {
 	rest, hasSuffix := strings.CutSuffix(function, "/")

@@ -32,7 +32,7 @@ func (s *Services) openMonitor() {
 	neighbours.Nodes, neighbours.LinkError = s.opt.Nodes, s.opt.LinkError
 	s.monitor = detect.New(detect.Options{
 		Balancer: b, Neighbours: neighbours, Services: s, Store: s.backend,
-		Payloads: s.opt.Payloads, Schedules: s.scheduler.Stats, Log: s.opt.Log,
+		Payloads: s.opt.Payloads, IsRelayed: s.IsRelayed, Schedules: s.scheduler.Stats, Log: s.opt.Log,
 	})
 }
 

@@ -154,6 +154,28 @@ func TestRelay_LimitsAndPauses_AreThoseOfTheRoute(t *testing.T) {
 	})
 }
 
+func TestRelay_PauseOrLimitOfAMethod_IsAProblemThatNamesTheRoute(t *testing.T) {
+	simulate(t, func(t *testing.T, at *site) {
+		b := at.balancer("a", Options{})
+		b.command("pause", relaytest.Echo)
+		b.wantListed() // a worker may yet offer it as a unary method
+		b.serveRelay(1)
+		for _, name := range []string{relaytest.Unary, relaytest.Route, "/test.Other/Echo", "Echo"} {
+			b.command("functions", "limits", name, "--max-running", "1")
+		}
+		want := "the pause of " + relaytest.Echo + " has no effect, since its calls go to the route " + relaytest.Route
+		if p := b.wantListed(problem.RelayedSettings)[0]; !strings.Contains(p.String(), want) {
+			t.Errorf("the problem is %v", p)
+		}
+		b.command("resume", relaytest.Echo)
+		b.wantListed()
+		b.command("functions", "limits", relaytest.Flood, "--rate", "1/s")
+		if p := b.wantListed(problem.RelayedSettings)[0]; !strings.Contains(p.String(), "the limits of "+relaytest.Flood) {
+			t.Errorf("the problem is %v", p)
+		}
+	})
+}
+
 func TestRelay_Calls_ShowInTheConsoleAndTheMetricsUnderTheirRoute(t *testing.T) {
 	b := serve(t, Options{HTTP: HTTP{Address: "127.0.0.1:0"}})
 	b.serveRelay(2)

@@ -37,6 +37,8 @@ type Options struct {
 	Services   survey.Services
 	Store      Store
 	Payloads   *payloads.Payloads
+	// IsRelayed reports whether a function is a gRPC method whose calls go to the route of its service.
+	IsRelayed func(function string) bool
 	// Schedules returns what the scheduler has in memory.
 	Schedules func() map[string]scheduler.Stats
 	Log       *slog.Logger
@@ -117,6 +119,9 @@ func (m *Monitor) detect() dispatch.Info {
 	queues := m.queues.begin(found, nodes)
 	for pool := range facts.Pools {
 		detectPool(found, pool, m.o.Balancer)
+		if pool.HasUnusedSettings && m.o.IsRelayed(pool.Function) {
+			found.Add(relayedSettings(pool))
+		}
 		if !info.Draining { // its workers leave, and its queues go to the next balancer
 			queues.detect(pool)
 		}

@@ -7,6 +7,7 @@ import (
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/engine/problem"
 	"reparto/internal/wire/forward"
+	"reparto/internal/wire/method"
 )
 
 // detectPool reports why a function loses calls.
@@ -52,6 +53,12 @@ func detectPool(found problem.Findings, pool *dispatch.PoolFacts, b Balancer) {
 		f.Subject, f.Details = w.WorkerID, append(f.Details, problem.Details("passed_over", w.PassedOver)...)
 		found.Add(f)
 	}
+}
+
+// relayedSettings reports that the calls of a gRPC method miss its pause or limits, since they go to its route.
+func relayedSettings(pool *dispatch.PoolFacts) problem.Fact {
+	details := problem.Details("route", method.RouteOf(pool.Function), "paused", pool.Paused)
+	return problem.Fact{Kind: problem.RelayedSettings, Function: pool.Function, Details: details}
 }
 
 // absence returns the details that say what would bring a function a worker.

@@ -283,6 +283,13 @@ var problemLooks = map[problem.Kind]problemLook{
 			esWaiting + "{{with .occupant}}; {{.}} ocupa sus plazas, una desde hace {{$.occupied_for}}{{end}}",
 		"si es demasiado, {{if .limited}}suba el límite{{else}}añada trabajadores{{end}}",
 	},
+	problem.RelayedSettings: {
+		"Calls", toFunction,
+		"{{if .paused}}la pausa de {{.function}} no tiene{{else}}los límites de {{.function}} no tienen{{end}} efecto, " +
+			"porque sus llamadas van a la ruta {{.route}}",
+		"{{if .paused}}pause{{else}}limite{{end}} la ruta. Si el método es unario, active la reflexión de su servidor " +
+			"y reinicie el trabajador",
+	},
 
 	problem.HungHandlers: {
 		"Worker", toWorker,

@@ -33,11 +33,10 @@ func (c *caller) noteUnknown(ctx context.Context, function string) {
 // noteRoute warns if function is a gRPC method whose calls are relayed, since its own settings then miss them.
 // It reports whether it has warned.
 func (c *caller) noteRoute(ctx context.Context, function string) bool {
-	service, ok := method.Service(function)
-	if !ok {
+	if _, isMethod := method.Service(function); !isMethod {
 		return false
 	}
-	route, isRouted := method.Route(service), false
+	route, isRouted := method.RouteOf(function), false
 	for f, err := range c.admin.ClusterView().Functions(ctx) {
 		if err != nil || f.Name == function && f.Workers > 0 {
 			return false

@@ -19,6 +19,8 @@ type PoolFacts struct {
 	WorkersPaused bool
 	// LacksRelay says that it is a route with workers, of which none can take its relayed calls.
 	LacksRelay bool
+	// HasUnusedSettings says that it is paused or has limits, and that no worker offers it.
+	HasUnusedSettings bool
 
 	// Unserved says that it has lost calls lately, and is still paused or without a worker.
 	Unserved bool
@@ -99,12 +101,14 @@ const (
 )
 
 // Facts examines up to limit functions in order of name, beginning after the given name. It returns the facts of those
-// that have queued tasks or trouble, and the name after which to go on; "" at the end. QueueFacts.Growth needs a call
-// every few seconds.
+// that have queued tasks, trouble or unused settings, and the name after which to go on; "" at the end.
+// QueueFacts.Growth needs a call every few seconds.
 func (p *Pools) Facts(now time.Time, after string, limit int) (all []PoolFacts, next string) {
 	examined := 0
 	for name, f := range p.core.functionsInOrder.After(after) {
-		if facts := p.factsOf(now, f); facts.Queue.Tasks > 0 || facts.TimesOut || facts.HasKnownTrouble() {
+		facts := p.factsOf(now, f)
+		hasTrouble := facts.TimesOut || facts.HasKnownTrouble()
+		if facts.Queue.Tasks > 0 || hasTrouble || facts.HasUnusedSettings {
 			all = append(all, facts)
 		}
 		examined++
@@ -132,6 +136,8 @@ func (p *Pools) factsOf(now time.Time, f *function) PoolFacts {
 	facts := PoolFacts{Function: f.name, Paused: f.paused, Queue: f.queueFacts(now)}
 	facts.FailingWorkers, facts.Failing = p.failingOf(now, f)
 	facts.WorkersPaused, facts.LacksRelay = f.workersHavePaused(), f.lacksRelay()
+	hasSettings := f.paused || f.queue.limits != nil
+	facts.HasUnusedSettings = hasSettings && f.ring.Len() == 0
 	if f.isUnserved() {
 		facts.Unserved = t.unserved.isOn(now)
 		return facts

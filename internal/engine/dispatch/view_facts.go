@@ -24,7 +24,7 @@ func (d *Dispatcher) Facts() Facts { return Facts{d} }
 // poolsStep is how many functions are examined under the mutex at a time.
 const poolsStep = 500
 
-// Pools yields the functions that have queued tasks or trouble, in order of name.
+// Pools yields the functions that have queued tasks, trouble or unused settings, in order of name.
 func (v Facts) Pools(yield func(*PoolFacts) bool) {
 	for after := ""; ; {
 		v.d.mu.Lock()

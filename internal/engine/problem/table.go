@@ -47,11 +47,12 @@ const (
 	Refusing        Kind = "refusing"
 	Denied          Kind = "denied"
 
-	NoWorker     Kind = "no_worker"
-	Oversized    Kind = "oversized"
-	QueueGrowing Kind = "queue_growing"
-	Paused       Kind = "paused"
-	LongWait     Kind = "long_wait"
+	NoWorker        Kind = "no_worker"
+	Oversized       Kind = "oversized"
+	QueueGrowing    Kind = "queue_growing"
+	Paused          Kind = "paused"
+	LongWait        Kind = "long_wait"
+	RelayedSettings Kind = "relayed_settings"
 
 	HungHandlers     Kind = "hung_handlers"
 	WorkerLost       Kind = "worker_lost"
@@ -384,6 +385,14 @@ var Table = []Row{
 		Text: "{{if .limited}}{{.function}} is at a limit{{else}}the workers of {{.function}} are behind{{end}}" + waiting +
 			"{{with .occupant}}; {{.}} holds their slots, one for {{$.occupied_for}}{{end}}",
 		Remedy: "if that is too long, {{if .limited}}raise the limit{{else}}add workers{{end}}",
+	},
+	{
+		Kind: RelayedSettings, Area: QueuesArea, Severity: Minor, Scope: Shared, Pause: time.Hour,
+		Message: "the pause or limits of a gRPC method have no effect, since its calls go to the route of its service",
+		Text: "{{if .paused}}the pause of {{.function}} has{{else}}the limits of {{.function}} have{{end}} no effect, " +
+			"since its calls go to the route {{.route}}",
+		Remedy: "{{if .paused}}pause{{else}}limit{{end}} the route instead. If the method is unary, turn on its " +
+			"server's reflection, and restart the worker",
 	},
 
 	// Workers.

@@ -16,10 +16,14 @@ import (
 type hiddenError struct {
 	hidden reflect.Type
 	field  string // as in place
+	isRead bool   // as in place
 }
 
 func (e *hiddenError) Error() string {
-	const remedy = "begin their names with a capital letter, or give the type the methods MarshalJSON and UnmarshalJSON"
+	remedy := "begin their names with a capital letter, or give the type the methods MarshalJSON and UnmarshalJSON"
+	if !e.isRead && implementsAny(reflect.PointerTo(e.hidden), marshalers) {
+		remedy = "JSON can't call its method here, so use a pointer to it"
+	}
 	if e.field == "" {
 		return fmt.Sprintf("%v has only unexported fields, so it would arrive empty: %s", e.hidden, remedy)
 	}
@@ -49,6 +53,8 @@ type place struct {
 	// isChecked is false inside a field that another module declares. There, only the program's own types are
 	// refused, as in sql.Null[Money].
 	isChecked bool
+	// isRead says that the value is decoded. Otherwise it is encoded.
+	isRead bool
 	// isAddressable says that JSON calls the part's methods that have pointer receivers.
 	isAddressable bool
 	// isMixin says that the part is an embedded struct of an unexported type. Only its promoted fields count.
@@ -56,6 +62,12 @@ type place struct {
 	// depth counts the values around the part.
 	depth int
 }
+
+// The places of a whole value.
+var (
+	written = place{isChecked: true}
+	read    = place{isChecked: true, isRead: true}
+)
 
 // elementOf returns the place of what a pointer, an interface or a collection holds.
 func (p place) elementOf(kind reflect.Kind) place {
@@ -65,11 +77,14 @@ func (p place) elementOf(kind reflect.Kind) place {
 	return p
 }
 
-// isExempt reports whether a type chooses its own JSON, or has no data in its unexported fields.
+// isExempt reports whether a type reads or writes its own JSON, or has no data in its unexported fields.
 func (p place) isExempt(t reflect.Type) bool {
 	pointer := reflect.PointerTo(t)
 	if t.PkgPath() == "sync" || pointer.Implements(reflect.TypeFor[proto.Message]()) {
 		return true
+	}
+	if p.isRead {
+		return implementsAny(pointer, unmarshalers)
 	}
 	return implementsAny(t, marshalers) || p.isAddressable && implementsAny(pointer, marshalers)
 }
@@ -82,7 +97,7 @@ func (p place) refusal(t reflect.Type) *hiddenError {
 	if !p.isChecked && !p.ownsFields(t) {
 		return nil
 	}
-	return &hiddenError{t, p.field}
+	return &hiddenError{t, p.field, p.isRead}
 }
 
 // ownsFields reports whether the program's own module declares the fields of a struct.

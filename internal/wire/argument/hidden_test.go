@@ -3,6 +3,7 @@ package argument
 import (
 	"database/sql"
 	"encoding/json/jsontext"
+	"fmt"
 	"log/slog"
 	"math/big"
 	"net/http"
@@ -61,7 +62,7 @@ func TestHiddenStruct_Nested_IsRefusedByTypeAndByValue(t *testing.T) {
 		"big.Int has":             map[string]big.Int{"never addressable": {}},
 	} {
 		_, err := Encode(value)
-		byType := verdictOf(reflect.PointerTo(reflect.TypeOf(value))).hidden
+		byType := verdictOf(reflect.PointerTo(reflect.TypeOf(value)), written).hidden
 		if !IsHidden(err) || !strings.Contains(err.Error(), where) || byType == nil {
 			t.Errorf("%s: the value gives %v, and its type %v", where, err, byType)
 		}
@@ -96,7 +97,7 @@ func TestHiddenStruct_HealthyTypes_Pass(t *testing.T) {
 		&struct{ mu sync.RWMutex }{},
 	} {
 		_, err := Encode(value)
-		byType := verdictOf(reflect.PointerTo(reflect.TypeOf(value))).hidden
+		byType := verdictOf(reflect.PointerTo(reflect.TypeOf(value)), written).hidden
 		if err != nil || byType != nil {
 			t.Errorf("%T: the value gives %v, and its type %v", value, err, byType)
 		}
@@ -123,6 +124,59 @@ func TestDecode_HiddenStruct_FailsOnlyIfItDropsData(t *testing.T) {
 		if err := Decode([]byte(data), new(node)); IsHidden(err) != isRefused || (err != nil) != isRefused {
 			t.Errorf("%s: %v", data, err)
 		}
+	}
+}
+
+type onlyWritten struct{ cents int }
+
+func (m onlyWritten) MarshalJSON() ([]byte, error) {
+	return fmt.Appendf(nil, `{"cents":%d}`, m.cents), nil
+}
+
+type onlyRead struct{ text string }
+
+func (m *onlyRead) UnmarshalJSON(data []byte) error {
+	m.text = string(data)
+	return nil
+}
+
+func TestHiddenStruct_OnlyOneOfTheMethods_IsRefusedInTheOtherDirection(t *testing.T) {
+	encoded, err := Encode([]onlyWritten{{1999}}) // the receiver may have another type, or language
+	if string(encoded) != `[{"cents":1999}]` || Check[[]onlyWritten]() != nil {
+		t.Fatalf("got %s, %v", encoded, err)
+	}
+	if err := Decode(encoded, new([]onlyWritten)); !IsHidden(err) || !strings.Contains(err.Error(), "UnmarshalJSON") {
+		t.Errorf("decoding gives %v", err)
+	}
+	var got map[string]onlyRead
+	if err := Decode([]byte(`{"a":{"cents":1}}`), &got); err != nil || got["a"].text != `{"cents":1}` {
+		t.Errorf("got %v, %v", got, err)
+	}
+	type both struct {
+		First  onlyRead
+		Second onlyWritten
+	}
+	if err := Decode([]byte(`{"First":1,"Second":{"cents":1}}`), new(both)); !IsHidden(err) {
+		t.Errorf("after a field that decodes itself: %v", err)
+	}
+	if CheckRoundTrip[*onlyWritten]() == nil || CheckRoundTrip[*onlyRead]() == nil {
+		t.Error("a step could save such a value")
+	}
+	if err := CheckRoundTrip[*struct {
+		At     time.Time
+		Cents  big.Int
+		Upload s3.PutObjectOutput
+	}](); err != nil {
+		t.Error(err)
+	}
+}
+
+func TestEncode_PointerReceiverInAMap_AdvisesAPointer(t *testing.T) {
+	if _, err := Encode(map[string]big.Int{"a": {}}); !strings.Contains(fmt.Sprint(err), "use a pointer to it") {
+		t.Error(err)
+	}
+	if encoded, err := Encode(map[string]*big.Int{"a": big.NewInt(1999)}); string(encoded) != `{"a":1999}` {
+		t.Errorf("got %s, %v", encoded, err)
 	}
 }
 

@@ -39,7 +39,7 @@ func (r *Run) Unreadable(ctx context.Context, name, problem string) error {
 // CheckSavable is called before a T is made or saved. If JSON would lose its data, the attempt fails as after
 // Unreadable. So the handler can't take that for a failure of the work, and a job continues once its type is mended.
 func CheckSavable[T any](ctx context.Context, r *Run, name string) error {
-	err := argument.Check[*T]()
+	err := argument.CheckRoundTrip[*T]()
 	if err == nil {
 		return nil
 	}

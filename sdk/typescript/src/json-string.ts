@@ -8,15 +8,15 @@ const QUOTE = 0x22;
 
 type Metadata = Record<string, string>;
 
-/** Returns the mark of a payload for a function, or "" if it needs none. Only a definition encodes JSON. */
-export function markOf(fn: string | object, payload: Uint8Array | Blob): string {
-  const isJson = typeof fn !== "string" && payload instanceof Uint8Array;
-  return isJson && payload[0] === QUOTE ? String(crc32(payload)) : "";
+/** Reports whether a payload or a result of a function is a JSON string. Only a definition encodes JSON. */
+export function isJsonString(fn: string | object | undefined, data: Uint8Array | Blob): boolean {
+  const isTyped = fn !== undefined && typeof fn !== "string";
+  return isTyped && data instanceof Uint8Array && data[0] === QUOTE;
 }
 
-/** Reports whether a result is a JSON string. Only a definition encodes JSON. */
-export function isJsonString(typed: object | undefined, result: Uint8Array | Blob): boolean {
-  return typed !== undefined && result instanceof Uint8Array && result[0] === QUOTE;
+/** Returns the mark of a payload for a function, or "" if it needs none. */
+export function markOf(fn: string | object | undefined, payload: Uint8Array | Blob): string {
+  return isJsonString(fn, payload) ? String(crc32(payload as Uint8Array)) : "";
 }
 
 /** Returns the metadata of a task whose payload is the result of that other task. */

@@ -47,3 +47,19 @@ test.each(["grpc", "fake"])("a definition marks its text as a result, for a call
   ]);
   expect((await callbackOf("raw")).metadata).not.toHaveProperty("reparto-json-string");
 });
+
+test.each(["grpc", "http", "fake"] as const)(
+  "a definition marks its text as an answer (%s)",
+  async (port) => {
+    const c = port === "fake" ? new FakeClient() : client((await balancer())[port], port);
+    async function callbackOf(id: string, answer: () => Promise<unknown>) {
+      await c.enqueue("question", "", { id, manual: true, onFinish: { function: "notify" } });
+      await answer();
+      return await c.get((await c.get(id)).callbackId!);
+    }
+    const typed = await callbackOf("typed", () => c.answer("typed", "Ada", { function: greet }));
+    expect(typed.metadata).toMatchObject(ADA);
+    const raw = await callbackOf("raw", () => c.answer("raw", '"Ada"'));
+    expect(raw.metadata).not.toHaveProperty("reparto-json-string");
+  },
+);

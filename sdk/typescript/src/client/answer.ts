@@ -1,6 +1,7 @@
 import { string } from "../check.js";
 import type { TypedFunction } from "../content.js";
 import type { Reason } from "../errors.js";
+import { isJsonString } from "../json-string.js";
 import { onlyNames } from "../names.js";
 import type { Caller } from "./caller.js";
 import { payloadOf } from "./convert.js";
@@ -40,6 +41,7 @@ async function outcomeOf(value: unknown, { function: fn, fail }: AnswerOptions) 
     return {
       failure: { reason: string("fail", fail), message: string("message", (value ?? "") as string, 8192) },
     };
-  const result = payloadOf(fn ?? "", value);
-  return { result: result instanceof Blob ? new Uint8Array(await result.arrayBuffer()) : result };
+  const data = payloadOf(fn ?? "", value);
+  const result = data instanceof Blob ? new Uint8Array(await data.arrayBuffer()) : data;
+  return { result, resultJsonString: isJsonString(fn ?? "", result) };
 }

@@ -165,7 +165,7 @@ export class Ledger {
     this.#set(entry, TaskState.QUEUED);
   }
 
-  answer(entry: Entry, { result = EMPTY, failure }: Outcome): void {
+  answer(entry: Entry, { result = EMPTY, resultJsonString, failure }: Outcome): void {
     const { task } = entry;
     const refuse = (reason: string, why: string) =>
       refusal(Code.FailedPrecondition, reason, `can't answer the task ${quote(task.taskId)}: ${why}`);
@@ -180,7 +180,7 @@ export class Ledger {
     task.attempts.push(
       create(AttemptSchema, { attempt: ++task.attempt, startTime: timestampFromMs(this.now) }),
     );
-    this.endAttempt(entry, { result, failure });
+    this.endAttempt(entry, { result, resultJsonString, failure });
   }
 
   cancel(entry: Entry, reason = "TASK_CANCELLED"): void {

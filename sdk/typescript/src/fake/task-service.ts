@@ -54,11 +54,11 @@ export class TaskCalls {
       watchTasks: (request, { signal }) => watchTasks(ledger, request, signal),
       readOutput: (request, { signal }) => readOutput(ledger.get(request.taskId), request, signal),
       getTask: (request) => ({ task: requested(ledger.get(request.taskId), request) }),
-      answerTask: ({ taskId, result, failure }) => {
+      answerTask: ({ taskId, result, resultJsonString, failure }) => {
         if (result.length > this.handlers.limits.payload)
           throw invalid("RESULT_TOO_LARGE", `the answer of ${result.length} bytes exceeds maxPayload`);
         const entry = ledger.get(taskId);
-        ledger.answer(entry, { result, failure });
+        ledger.answer(entry, { result, resultJsonString, failure });
         return { task: detailed(entry) };
       },
       sendSignal: (request) => this.handlers.runs.send(request),

@@ -29,7 +29,7 @@ export class NextLife {
     const payload = data instanceof Blob ? new Uint8Array(await data.arrayBuffer()) : data;
     const parse = this.host.typed?.input;
     if (parse) (await Content.validate(new Content(payload, parse))).json();
-    const payloadMark = markOf(this.host.typed ?? "", payload);
+    const payloadMark = markOf(this.host.typed, payload);
     return { beginAgain: create(BeginAgainSchema, { payload, payloadMark, undelivered: this.undelivered }) };
   }
 }

@@ -52,6 +52,11 @@ function largeIntegersIn(text: string): RegExpExecArray[] {
   return integers;
 }
 
+/** Like `JSON.stringify`, but writes a bigint as a string of its digits, for a reader that calls `JSON.parse`. */
+export function stringifyQuotingBigInts(value: unknown): string {
+  return JSON.stringify(value, (_, member: unknown) => (typeof member === "bigint" ? `${member}` : member));
+}
+
 /** Like `JSON.stringify`, but writes a bigint as an integer. */
 export function stringifyJson(value: unknown): string | undefined {
   try {

@@ -200,6 +200,24 @@ describe.each([6, 7])("with the AI SDK %i", (version) => {
     expect(await answer()).toBe('["1234567890123456789"]');
   });
 
+  test("the model gets a tool's large integer as a string, and the handler as it is", async () => {
+    const user = 1234567890123456789n;
+    const execute = () => ({ user });
+    const toModelOutput = ({ output }: { output: { user: bigint } }) => ({
+      type: "json",
+      value: [output.user + 1n],
+    });
+    const tools = {
+      plain: { inputSchema, execute },
+      converted: { inputSchema, execute, toModelOutput },
+      throwing: { inputSchema, execute: () => Promise.reject({ user }) },
+    };
+    const model = calling(calls("plain"), calls("converted"), calls("throwing"));
+    const { answer, results } = await start({ model, tools });
+    expect(await answer()).toBe(`{"user":"${user}"}|["${user + 1n}"]|{"user":"${user}"}`);
+    expect(results[0]!.steps[0]!.toolResults[0]!.output).toEqual({ user });
+  });
+
   test("a tool's Fail ends the task, and the model is not asked again", async () => {
     const script = vi.fn(() => [calls("stop")]);
     const tools = { stop: { inputSchema, execute: () => Promise.reject(new Fail("FRAUD")) } };

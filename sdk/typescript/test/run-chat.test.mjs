@@ -8,7 +8,7 @@ import * as ai from "ai";
 import { expect, test } from "vitest";
 import { z } from "zod";
 import { ownLoop, Script } from "./chat-script.mjs";
-import { says, scriptedModel } from "./scripted-model.mjs";
+import { calls, heard, says, scriptedModel } from "./scripted-model.mjs";
 import { all, balancer, client, logger, worker } from "./setup.js";
 
 function pageOf(c) {
@@ -54,6 +54,27 @@ test("the model forgets the oldest messages, and the long results of a reply tha
   const prompt = JSON.stringify(script.prompts.at(-1));
   expect(prompt).toMatch(/recent.*too long to keep.*last/);
   expect(prompt).not.toContain("oldold");
+});
+
+test("the page and the model get large integers as strings, also in a later message", async () => {
+  const user = 1234567890123456789n;
+  const whoami = { inputSchema: z.object({ id: z.string().transform(BigInt) }), execute: () => ({ user }) };
+  const model = scriptedModel((turn, { prompt }) =>
+    turn ? says(heard(prompt)) : [calls("whoami", { id: "7" })],
+  );
+  const agent = new ai.ToolLoopAgent({ model, tools: { whoami } });
+  const ui = { messageMetadata: () => ({ user }) };
+  const handler = (task, context) => runChat(task, context, agent, { ui });
+  const { page } = pageOf(new FakeClient({ logger }).task("chat", handler));
+  await page.sendMessage({ text: "Who am I?", metadata: { user } });
+  expect(page.error).toBeUndefined();
+  expect(page.messages[1].metadata).toMatchObject({ user: `${user}` });
+  expect(page.messages[1].parts.find(({ type }) => type === "tool-whoami")).toMatchObject({
+    input: { id: "7" },
+    output: { user: `${user}` },
+  });
+  await page.sendMessage({ text: "Who?" });
+  expect(page.messages[3].parts.at(-1).text).toBe(`{"user":"${user}"}`);
 });
 
 test("a first payload gives no instruction and no approval", async () => {

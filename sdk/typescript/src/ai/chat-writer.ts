@@ -1,6 +1,7 @@
 import { encodeEvent, eventOf, type ChatEvent } from "../chat/events.js";
 import type { Chunk } from "../chat/message.js";
 import { LONGEST_MESSAGE } from "../chat/signals.js";
+import { stringifyQuotingBigInts } from "../large-integers.js";
 import { cut } from "../worker/cut.js";
 import { ITEM_BYTES } from "../worker/output.js";
 import type { RunContext } from "../worker/steps/api.js";
@@ -39,7 +40,7 @@ export class ChatWriter {
 /** Returns the characters in a value's JSON, or infinity if it has none. */
 export function lengthOf(value: unknown): number {
   try {
-    return JSON.stringify(value).length;
+    return stringifyQuotingBigInts(value).length;
   } catch {
     return Infinity;
   }

@@ -1,4 +1,5 @@
 import { isError, ownMessage } from "../causes.js";
+import { stringifyQuotingBigInts } from "../large-integers.js";
 import type { Change } from "./changes.js";
 import type { Types } from "./values.js";
 
@@ -27,7 +28,7 @@ export function failure(thrown: unknown): Outcome {
   let message = ownMessage(thrown ?? "unknown error");
   try {
     // An instance may be a request or a response, whose fields hold secrets.
-    if (thrown?.constructor === Object) message = JSON.stringify(thrown);
+    if (thrown?.constructor === Object) message = stringifyQuotingBigInts(thrown);
   } catch {
     // It is circular.
   }

@@ -101,7 +101,7 @@ export interface Tool {
   execute?(input: unknown, options: ToolOptions): unknown;
   needsApproval?: boolean | Rule;
   onInputAvailable?(options: ToolOptions): unknown;
-  toModelOutput?: unknown;
+  toModelOutput?(call: { output: unknown }): unknown;
   experimental_toolCaller?: { type: string };
   [CHILD]?: CallChild;
 }

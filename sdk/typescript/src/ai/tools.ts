@@ -1,5 +1,6 @@
 // The calls of tools. Each has one outcome, whatever a later deploy makes of its tool.
 
+import { stringifyQuotingBigInts } from "../large-integers.js";
 import { isUnexpected } from "../worker/failure.js";
 import type { StepKeys, Try } from "../worker/steps/api.js";
 import { Suspended } from "../worker/steps/errors.js";
@@ -13,7 +14,7 @@ import type { Pass } from "./pass.js";
 import { withSignal } from "./reply.js";
 import type { Repair, Tool, ToolOptions } from "./settings.js";
 import type { Turn } from "./turn.js";
-import { flattened, revived, type Types } from "./values.js";
+import { flattened, revived, withoutBigInts, type Types } from "./values.js";
 
 const NOT_RUN = refusal("This call of the tool was not run.");
 const REMOVED: Tool = { execute: () => deliver(NOT_RUN) };
@@ -39,7 +40,8 @@ export class Tools {
       this.chat?.showOutcome(options.toolCallId, outcome);
       return deliver(outcome);
     };
-    return { ...tool, execute, needsApproval: this.approvals.ofTool(name, tool) };
+    const toModelOutput = (call: { output: unknown }) => modelOutputOf(tool, call);
+    return { ...tool, execute, toModelOutput, needsApproval: this.approvals.ofTool(name, tool) };
   }
 
   /** Call it after each reply, with the durable tools. For its saved calls, a tool has `execute` if it had then. */
@@ -48,12 +50,13 @@ export class Tools {
     for (const { type, toolName = "", toolCallId = "" } of turn.parts) {
       if (type !== "tool-call" || !Object.hasOwn(tools, toolName)) continue;
       const tool = tools[toolName]!;
-      const { execute, needsApproval } = tool;
+      const { execute, needsApproval, toModelOutput } = tool;
       const name = turn.claim(toolName, toolCallId, "restore");
       if (this.pass.has(derivedName(name, "/returned"))) tool.execute = undefined;
-      else if (!execute && this.pass.has(name)) Object.assign(tool, this.durable(toolName, REMOVED));
+      else if (!execute && this.pass.has(name))
+        Object.assign(tool, this.durable(toolName, { ...REMOVED, toModelOutput }));
       else continue;
-      this.#undo.push(() => Object.assign(tool, { execute, needsApproval }));
+      this.#undo.push(() => Object.assign(tool, { execute, needsApproval, toModelOutput }));
     }
   }
 
@@ -204,6 +207,14 @@ async function run(
   if (tool.toModelOutput) outcome.output = flattened(outcome.output, types, ["output"]);
   if (changes.length > 0) outcome.changes = flattened(changes, types, ["changes"]) as typeof changes;
   return types.length > 0 ? { ...outcome, types } : outcome;
+}
+
+/** Converts a tool's result as the AI SDK does, but with strings for bigints, which no provider can send. */
+async function modelOutputOf(tool: Tool, call: { output: unknown }): Promise<unknown> {
+  if (tool.toModelOutput) return withoutBigInts(await tool.toModelOutput(call));
+  const { output = null } = call;
+  if (typeof output === "string") return { type: "text", value: output };
+  return { type: "json", value: JSON.parse(stringifyQuotingBigInts(output)) };
 }
 
 /** Returns the tool's context, which has another name in each version. */

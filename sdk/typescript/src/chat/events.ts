@@ -1,6 +1,7 @@
 // The output of a chat's task: a sequence of JSON texts, as in RFC 7464. Readers skip what they don't know.
 
 import type { OutputItem } from "../client/output-item.js";
+import { stringifyQuotingBigInts } from "../large-integers.js";
 import type { Chunk } from "./message.js";
 
 export const NOT_APPROVED = "This call of the tool was not approved.";
@@ -79,7 +80,7 @@ export function chunkOf(event: ChatEvent): Chunk | undefined {
 const START = "\x1e";
 
 export function encodeEvent(event: ChatEvent): string {
-  return `${START}${JSON.stringify(event)}\n`;
+  return `${START}${stringifyQuotingBigInts(event)}\n`;
 }
 
 /** Joins the items of long events. An event always begins an item. */

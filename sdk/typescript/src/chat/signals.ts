@@ -1,6 +1,7 @@
 // The signals that a page sends to a chat's task.
 
 import { v4 as randomId } from "uuid";
+import { stringifyQuotingBigInts } from "../large-integers.js";
 
 export const MESSAGE = "message";
 
@@ -49,7 +50,7 @@ export function textOf({ parts }: Question): string {
 export function encodeQuestion({ parts, metadata }: Question): string {
   const text = textOf({ parts });
   const isPlain = parts.length === 1 && parts[0]!.type === "text" && metadata === undefined;
-  return isPlain && !text.startsWith(FULL) ? text : FULL + JSON.stringify({ parts, metadata });
+  return isPlain && !text.startsWith(FULL) ? text : FULL + stringifyQuotingBigInts({ parts, metadata });
 }
 
 /** Never throws: a value that `encodeQuestion` has not written counts as text. */

@@ -8,12 +8,15 @@ import { format } from "node:util";
 import { create } from "@bufbuild/protobuf";
 import { pause } from "./abort.js";
 import { adviceFor, defaultBalancer } from "./balancer-program.js";
+import { timestamp } from "./client/convert.js";
+import { dateOf } from "./client/info.js";
 import { EMPTY, encode, type Data } from "./content.js";
 import { scriptedRun } from "./fake/scripted-run.js";
 import { TaskState } from "./gen/reparto/v1/task_pb.js";
 import { SignalSchema, type Signal } from "./gen/reparto/v1/worker_pb.js";
 import { defaultLogger } from "./log.js";
 import { onlyNames } from "./names.js";
+import type { Time } from "./time.js";
 import { Fail, Task, type WorkerContext } from "./worker/handler.js";
 import { Input } from "./worker/inputs.js";
 import { dataOf } from "./worker/output.js";
@@ -29,12 +32,11 @@ export type { RecordedTask } from "./fake/recorded.js";
 const START_MS = 60_000;
 
 type Overrides = Partial<
-  Omit<WorkerContext, "emit" | "log" | "suspended"> &
-    Pick<
-      Task,
-      "id" | "function" | "attempt" | "lastAttempt" | "metadata" | "key" | "priority" | "owner" | "enqueuedAt"
-    >
+  Omit<WorkerContext, "deadline" | "emit" | "log" | "suspended"> &
+    Pick<Task, "id" | "function" | "attempt" | "lastAttempt" | "metadata" | "key" | "priority" | "owner">
 > & {
+  enqueuedAt?: Time;
+  deadline?: Time;
   /** Gets what the handler emits. */
   emit?: (value: string | Uint8Array) => unknown;
   /** Gets the text of each call of `log`. */
@@ -81,16 +83,13 @@ export async function call<In, Out>(
   overrides: Overrides = {},
 ): Promise<Out> {
   checkOverrides(overrides);
-  const {
-    id = "test",
-    signal = new AbortController().signal,
-    deadline = new Date(Date.now() + 300_000),
-    progress = () => {},
-  } = overrides;
+  const { id = "test", signal = new AbortController().signal, progress = () => {} } = overrides;
+  const deadline = dateOf(timestamp("deadline", overrides.deadline)) ?? new Date(Date.now() + 300_000);
+  const enqueuedAt = dateOf(timestamp("enqueuedAt", overrides.enqueuedAt));
   const inputs = await Promise.all(
     (overrides.inputs ?? []).map((value, i) => inputOf(`${id}.${i + 1}`, value)),
   );
-  const enqueueTimeUs = BigInt(1000 * (overrides.enqueuedAt?.getTime() ?? 0));
+  const enqueueTimeUs = BigInt(1000 * (enqueuedAt?.getTime() ?? 0));
   const assigned = { taskId: id, function: "test", attempt: 1, metadata: {}, enqueueTimeUs, ...overrides };
   const task = new Task<In>({ ...assigned, inputs: [] }, await bytesOf(payload), undefined, inputs);
   const outcomes = new Map<string, Uint8Array | Fail>();

@@ -11,7 +11,7 @@ import {
   type Client,
   type TaskInfo,
 } from "@reparto/sdk/node";
-import { FakeClient, startBalancer } from "@reparto/sdk/testing";
+import { call, FakeClient, startBalancer } from "@reparto/sdk/testing";
 import { describe, expect, expectTypeOf, test } from "vitest";
 import { all, balancer, client, logger, node } from "./setup.js";
 
@@ -136,4 +136,14 @@ test("await using leaves the client open that handlers share", async () => {
   await fake.run("f", "");
   await fake.run("f", "");
   expect(await all(fake.list({ function: "g" }))).toHaveLength(2);
+});
+
+test("call takes each kind of time, and gives the handler Dates", async () => {
+  const date = new Date(1_800_000_000_123);
+  const instant = Temporal.Instant.fromEpochMilliseconds(date.getTime());
+  const times = (overrides: Parameters<typeof call>[2]) =>
+    call((task, context) => [task.enqueuedAt, context.deadline], "", overrides);
+  for (const time of [date, instant, instant.toZonedDateTimeISO("Asia/Tokyo")])
+    expect(await times({ enqueuedAt: time, deadline: time })).toEqual([date, date]);
+  await expect(times({ deadline: day as never })).rejects.toThrow("has no time zone");
 });

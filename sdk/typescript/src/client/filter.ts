@@ -5,12 +5,12 @@ import { quote, string, strings } from "../check.js";
 import { TaskFilterSchema, type TaskFilter } from "../gen/reparto/v1/task_pb.js";
 import { timestamp } from "./convert.js";
 import { stateOf } from "./info.js";
+import { checkNames } from "./names.js";
 import type { Filter } from "./options.js";
 
 export function filterOf(filter: Filter): TaskFilter {
   const { state, metadata } = filter;
-  if (filter.key === "")
-    throw new TypeError('invalid key "": it would select all tasks: pass a key, or leave it out');
+  if (filter.key === "") throw emptyCondition("key", '""');
   type Text =
     "function" | "key" | "owner" | "workerId" | "reason" | "errorType" | "idPrefix" | "after" | "parentId";
   const text = (name: Text) => string(name, filter[name] === undefined ? "" : filter[name], 1024);
@@ -39,4 +39,23 @@ export function filterOf(filter: Filter): TaskFilter {
     noParent: flag("noParent"),
     manual: flag("manual"),
   });
+}
+
+/** Converts the filter of a call that changes tasks. */
+export function filterToChange(given: Filter): TaskFilter {
+  checkNames.filter(given ?? null);
+  for (const [name, value] of Object.entries(given)) {
+    if (value === undefined)
+      throw new TypeError(`the condition ${name} is undefined: pass a value, or leave it out`);
+    if (value === "" || value === null || (name === "state" && !value))
+      throw emptyCondition(name, quote(value));
+  }
+  const filter = filterOf(given);
+  if (given.metadata && Object.keys(filter.metadata).length === 0) throw emptyCondition("metadata", "{}");
+  return filter;
+}
+
+/** On the wire an empty value is no condition, so it would select the tasks of all keys, for example. */
+function emptyCondition(name: string, shown: string): TypeError {
+  return new TypeError(`invalid ${name} ${shown}: it would select all tasks: pass a value, or leave it out`);
 }

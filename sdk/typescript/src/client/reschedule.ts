@@ -5,9 +5,10 @@ import { string } from "../check.js";
 import { flag } from "../flag.js";
 import { onlyNames } from "../names.js";
 import { unlessPassed, type Duration, type Time } from "../time.js";
-import { filterToChange } from "./bulk.js";
+import { pagesOf } from "./bulk.js";
 import type { Caller } from "./caller.js";
 import { duration, timestamp } from "./convert.js";
+import { filterToChange } from "./filter.js";
 import { infoOf, type TaskInfo } from "./info.js";
 import type { BulkOptions, CallOptions, Filter } from "./options.js";
 
@@ -72,16 +73,14 @@ export async function rescheduleTasks(
     pageToken: "",
   };
   const total: RescheduleResult = { matched: 0, changed: 0, refused: 0 };
-  do {
-    const page = await caller.call({ signal, single: true }, (call) =>
-      caller.tasks.rescheduleTasks(request, call),
-    );
+  const send = () =>
+    caller.call({ signal, single: true }, (call) => caller.tasks.rescheduleTasks(request, call));
+  for await (const page of pagesOf(request, send)) {
     total.matched += Number(page.matched);
     total.changed += Number(page.changed);
     total.refused += Number(page.refused);
     if (page.countedAt) total.countedAt = timestampDate(page.countedAt);
-    request.pageToken = page.nextPageToken;
-  } while (request.pageToken);
+  }
   return total;
 }
 

@@ -399,6 +399,12 @@ async def test_watch_ends_with_the_outcomes_and_continues_from_a_position(client
             break
 
 
+async def test_watch_refuses_a_missing_id(client):
+    await client.run(half, 1, key="another tenant")
+    with pytest.raises(ValueError, match="invalid ids None"):
+        await anext(client.watch(None, after=1))
+
+
 async def test_output_is_read_from_any_position(client):
     id = await client.enqueue(speak, ["a", "ü"])
     items = [item async for item in client.output(id)]

@@ -35,6 +35,15 @@ _PAGE = 1000
 _FAKE_ARRIVAL = 0.25  # seconds, for a test that relays in another task or thread
 
 
+class _AllTasks(tuple[str, ...]):
+    def __repr__(self) -> str:
+        return "<all tasks>"
+
+
+#: The default of `watch`. No value that a caller has looked up is this object.
+ALL_TASKS = _AllTasks()
+
+
 class _Default(int):
     """Tells a default from the same number that a caller has given."""
 
@@ -278,7 +287,7 @@ class _Queries(_Base):
 
     @_keywords.checked
     def watch(
-        self, ids: str | Iterable[str] | None = None, *, after: int = 0
+        self, ids: str | Iterable[str] = ALL_TASKS, *, after: int = 0
     ) -> AsyncGenerator[Change, None]:
         """Yield the changes of enqueued tasks as they happen.
 
@@ -289,14 +298,20 @@ class _Queries(_Base):
             ids: Up to 1,000 tasks. Their current states come first, and the loop ends when all
                 have their outcomes. Default: all tasks, from the first step of the loop on.
             after: Without `ids`: the `seq` of the last change that you have handled.
+
+        Raises:
+            ValueError: `ids` is None, so that a missing ID never shows the tasks of others.
         """
         return items_of(self._watch_pages(ids, after))
 
-    async def _watch_pages(self, ids: str | Iterable[str] | None, after: int) -> Pages[Change]:
-        open_ids = dict.fromkeys([ids] if isinstance(ids, str) else ids or ())
-        if ids is not None and not open_ids:
+    async def _watch_pages(self, ids: str | Iterable[str], after: int) -> Pages[Change]:
+        if ids is None:
+            raise ValueError("invalid ids None: give an ID, or call watch() to watch all tasks")
+        watches_all = ids is ALL_TASKS
+        open_ids = dict.fromkeys([ids] if isinstance(ids, str) else ids)
+        if not watches_all and not open_ids:
             return
-        request = pb.WatchTasksRequest(task_ids=open_ids, all=ids is None, after_seq=after)
+        request = pb.WatchTasksRequest(task_ids=open_ids, all=watches_all, after_seq=after)
         stream = self._transport().stream("TaskService/WatchTasks", request, pb.WatchTasksResponse)
         async with contextlib.aclosing(stream):
             async for responses in stream:
@@ -305,14 +320,14 @@ class _Queries(_Base):
                 for response in responses:
                     task = response.task
                     # A new stream repeats the outcomes.
-                    is_wanted = ids is None or task.task_id in open_ids
+                    is_wanted = watches_all or task.task_id in open_ids
                     if response.HasField("task") and is_wanted:
                         changes.append(Change(response.seq, info_of(task)))
                         if changes[-1].task.done or not task.state:
                             open_ids.pop(task.task_id, None)
                 if changes:
                     yield changes
-                if ids is not None and not open_ids:
+                if not watches_all and not open_ids:
                     return
 
     def list(

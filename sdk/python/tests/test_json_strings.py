@@ -10,7 +10,7 @@ from typing import Any, Literal
 import pytest
 from runs import runs_fixture
 
-from reparto import Callback, Context, Step
+from reparto import Callback, Context, Step, Worker, testing
 
 __all__ = ["runs_fixture"]
 
@@ -139,6 +139,27 @@ async def test_answer_has_the_mark(runs):
     await runs.client.enqueue("question", id="t", manual=True)
     await runs.client.answer("t", ID)
     assert await runs.client.wait("t", returns=str) == str(ID)
+
+
+async def test_fake_reads_recorded_payloads_as_a_handler_does():
+    fake = testing.FakeClient()
+    await fake.enqueue("mail", ID)
+    await fake.enqueue("mail", '"Bob"')
+    assert fake.payloads("mail", str) == [str(ID), '"Bob"']
+    assert fake.payloads("mail") == [f'"{ID}"'.encode(), b'"Bob"']
+
+
+async def test_recorded_payload_keeps_its_mark_in_a_later_life():
+    worker = Worker("unused:1")
+
+    @worker.task("main")
+    async def main(ctx: Context, given: str) -> None:
+        if given != "again":
+            await ctx.begin_again("again")
+
+    fake = testing.FakeClient(worker)
+    await fake.run("main", ID)
+    assert fake.payloads("main", str) == [str(ID)]
 
 
 async def test_result_in_the_blob_store_has_the_mark(client, worker):

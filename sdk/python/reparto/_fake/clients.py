@@ -107,8 +107,16 @@ class _Recorder:
     def payloads(self, function: Any, kind: Any = None) -> list[Any]:
         """Return the payloads of a function's tasks, as the type that it declares or as `kind`."""
         target = target_of(function)
-        decode = _codecs.decoder(kind or target.takes)
-        return [decode(task.payload) for task in self.tasks if task.function == target.name]
+        plain = _codecs.decoder(kind or target.takes)
+        quoted = _codecs.decoder(kind or target.takes, quoted=True)
+        with self._fake.tasks.lock:
+            sent = [record.request for record in self._fake.tasks.history]
+        payloads = []
+        for task in sent:
+            if task.function == target.name:
+                decode = quoted if _json_string.is_marked(task.metadata, task.payload) else plain
+                payloads.append(decode(task.payload))
+        return payloads
 
     def advance(self, duration: Duration) -> None:
         """Let time pass for sleeps, timeouts and manual tasks. No task runs yet."""

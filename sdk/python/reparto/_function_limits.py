@@ -30,7 +30,7 @@ _DURATIONS = (
     "max_wait",
 )
 _BALANCE_ROUND_ROBIN = 3
-_SCOPE_BALANCER = 2
+SCOPE_BALANCER = 2
 
 
 class _Unchosen(str):
@@ -102,11 +102,33 @@ class Limits:
     def __new__(cls, *args: Any, **given: Any) -> Limits:
         limits = super().__new__(cls)
         object.__setattr__(limits, "_passed", given.get("_passed", frozenset(given)))
+        object.__setattr__(limits, "_is_changed_copy", "_passed" in given)
         return limits
 
 
 def update_request(function: str, limits: Limits) -> pb.UpdateFunctionLimitsRequest:
     """Return the request that changes only the limits that the value names."""
+    request = _request(function, limits)
+    names_all = len(request.remove) == len(dataclasses.fields(Limits))
+    # `replace` passes every field, so a `rate=None` of its caller looks like one that it copied.
+    if vars(limits).get("_is_changed_copy") and not names_all:
+        raise ValueError(
+            "invalid limits: a value from dataclasses.replace does not show which limits you "
+            "remove: give a new value, such as Limits(rate=None), or change one from get_limits"
+        )
+    if _chooses_balancer(limits):
+        request.limits.scope = SCOPE_BALANCER
+    return request
+
+
+def set_request(function: str, limits: Limits) -> pb.UpdateFunctionLimitsRequest:
+    """Return a request that the balancer refuses if the function has further limits."""
+    request = _request(function, limits)
+    request.refuse_unnamed = True
+    return request
+
+
+def _request(function: str, limits: Limits) -> pb.UpdateFunctionLimitsRequest:
     converted = values(limits)
     passed, defaults = vars(limits).get("_passed", ()), Limits()
     named = [
@@ -114,17 +136,7 @@ def update_request(function: str, limits: Limits) -> pb.UpdateFunctionLimitsRequ
         for each in dataclasses.fields(Limits)
         if each.name in passed or getattr(limits, each.name) != getattr(defaults, each.name)
     ]
-    if _chooses_balancer(limits):
-        converted.scope = _SCOPE_BALANCER
     return pb.UpdateFunctionLimitsRequest(function=function, limits=converted, remove=named)
-
-
-def set_request(function: str, limits: Limits) -> pb.UpdateFunctionLimitsRequest:
-    """Like `update_request`, but the balancer refuses it if the function has further limits."""
-    request = update_request(function, limits)
-    request.limits.scope = values(limits).scope
-    request.refuse_unnamed = True
-    return request
 
 
 def message(limits: Limits) -> pb.FunctionLimits:
@@ -151,7 +163,7 @@ def values(limits: Limits) -> pb.FunctionLimits:
             raise ValueError(f"invalid {name} {quote(choice)}: give one of {sorted({*choices})}")
         fields[name] = choices.index(choice)
     if _chooses_balancer(limits) and limits.on_limit == "keep-latest":
-        fields["scope"] = _SCOPE_BALANCER
+        fields["scope"] = SCOPE_BALANCER
     converted = pb.FunctionLimits(
         rate=_rate(limits.rate), key_rate=_rate(limits.key_rate), **fields
     )
@@ -171,7 +183,7 @@ def limits_of(limits: pb.FunctionLimits) -> Limits:
         number = getattr(limits, name)
         # `message` refuses the value of a later balancer, so that it is not lost unnoticed.
         fields[name] = choices[number] if number < len(choices) else f"unknown ({number})"
-    if limits.scope in (0, _SCOPE_BALANCER):
+    if limits.scope in (0, SCOPE_BALANCER):
         fields["scope"] = _NO_SCOPE
     return Limits(
         rate=_rate_of(limits.rate),

@@ -1,6 +1,7 @@
 """A client sets and reads the limits of a function."""
 
 import dataclasses
+import itertools
 import pickle
 import re
 from datetime import timedelta
@@ -47,11 +48,52 @@ def either(request):
 def test_update_changes_only_what_it_names(either):
     either.update_limits("f", Limits(key_order="strict", max_running=3))
     either.update_limits("f", Limits(rate=RATE))
-    either.update_limits("f", dataclasses.replace(Limits(max_running=0), key_max_running=2))
+    either.update_limits("f", Limits(max_running=0, key_max_running=2))
     either.update_limits("f", Limits())
     assert either.get_limits("f") == Limits(key_order="strict", rate=RATE, key_max_running=2)
     either.update_limits("f", Limits(key_order="none", rate=Rate(1, MINUTE)))
     assert either.get_limits("f") == Limits(rate=Rate(1, MINUTE), key_max_running=2)
+
+
+def test_update_takes_a_changed_copy_only_if_it_names_all_limits(either):
+    either.update_limits("f", Limits(key_order="strict", rate=RATE))
+    with pytest.raises(ValueError, match=r"dataclasses.replace.*Limits\(rate=None\)"):
+        either.update_limits("f", dataclasses.replace(Limits(max_running=4), rate=None))
+    assert either.get_limits("f") == Limits(key_order="strict", rate=RATE)
+    either.update_limits("f", dataclasses.replace(either.get_limits("f"), rate=None, max_running=4))
+    assert either.get_limits("f") == Limits(key_order="strict", max_running=4)
+
+
+def test_fake_refuses_the_same_combinations_as_a_balancer(balancer):
+    def reason(change, *args, **options):
+        try:
+            return change(*args, **options)
+        except NoVerdict as refused:
+            return refused.reason
+
+    def outcomes(client, name, first, second):
+        return [
+            reason(client.set_limits, f"set-{name}", Limits(**first | second), replace=True),
+            reason(client.update_limits, name, Limits(**first)),
+            reason(client.update_limits, name, Limits(**second)),
+            dataclasses.replace(client.get_limits(name), scope="cluster"),
+        ]
+
+    parts = [
+        {"key_order": "strict"},
+        {"key_debounce": MINUTE},
+        {"key_debounce_max": MINUTE},
+        {"on_limit": "keep-latest"},
+        {"on_limit": "keep-first"},
+        {"scope": "balancer"},
+    ]
+    reasons = set()
+    with Client.sync(balancer.address) as real, testing.FakeSyncClient() as fake:
+        for number, pair in enumerate(itertools.product(parts, parts)):
+            expected = outcomes(real, f"f{number}", *pair)
+            assert outcomes(fake, f"f{number}", *pair) == expected, pair
+            reasons.add(expected[0])
+    assert reasons == {None, "LIMITS"}
 
 
 def test_set_refuses_to_remove_what_it_does_not_name(either):

@@ -73,6 +73,36 @@ describe.each(["grpc", "http", "fake"] as const)("%s", (kind) => {
   });
 });
 
+test("the fake refuses the same combinations as a balancer", async () => {
+  await using fake = new FakeClient({ logger });
+  const both = [new Limits(client((await balancer()).grpc)), new Limits(fake)];
+  const parts: FunctionLimits[] = [
+    { keyOrder: "strict" },
+    { keyDebounce: 1000 },
+    { keyDebounceMax: 5000 },
+    { onLimit: "keep-latest" },
+    { onLimit: "keep-first" },
+  ];
+  const reasons = new Set<unknown>();
+  for (const [i, first] of parts.entries()) {
+    for (const [j, second] of parts.entries()) {
+      const outcomes = both.map(async (limits) => {
+        const reasonOf = (call: Promise<unknown>) => call.then(String, ({ reason }) => reason as string);
+        return [
+          await reasonOf(limits.set(`set-${i}-${j}`, { ...first, ...second }, { replace: true })),
+          await reasonOf(limits.update(`update-${i}-${j}`, first)),
+          await reasonOf(limits.update(`update-${i}-${j}`, second)),
+          { ...(await limits.get(`update-${i}-${j}`)), scope: undefined },
+        ];
+      });
+      const [real, faked] = await Promise.all(outcomes);
+      expect(faked).toEqual(real);
+      reasons.add(real![0]);
+    }
+  }
+  expect(reasons).toContain("LIMITS");
+});
+
 test("a limit applies", async () => {
   const c = client((await balancer()).grpc);
   await new Limits(c).set("f", { onLimit: "keep-first" });

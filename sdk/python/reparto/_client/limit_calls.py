@@ -24,6 +24,8 @@ class _LimitCalls(_Base):
         Raises:
             NoVerdict: A limit is out of range or excludes another, or the balancer's file sets
                 those of this function.
+            ValueError: `limits` comes from `dataclasses.replace`, which hides the limits that you
+                have named. A changed value from `get_limits` is accepted, since it names all.
         """
         await self._change_limits(_function_limits.update_request(name_of(function), limits))
 

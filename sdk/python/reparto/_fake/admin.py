@@ -7,6 +7,7 @@ from google.protobuf.empty_pb2 import Empty
 from .. import _function_limits
 from .._errors import Code, NoVerdict
 from .._proto import limits_pb2 as pb
+from .tasks import invalid
 
 
 class AdminService:
@@ -14,6 +15,7 @@ class AdminService:
         self._limits: dict[str, pb.FunctionLimits] = {}
 
     def SetFunctionLimits(self, request: pb.SetFunctionLimitsRequest) -> Empty:
+        _check_combination(request.limits)
         self._limits[request.function] = request.limits
         return Empty()
 
@@ -34,6 +36,7 @@ class AdminService:
         for name in request.remove:
             present.ClearField(cast(Any, name))
         present.MergeFrom(request.limits)
+        _check_combination(present)
         self._limits[request.function] = present
         return pb.UpdateFunctionLimitsResponse(limits=present)
 
@@ -41,3 +44,22 @@ class AdminService:
         self, request: pb.GetFunctionLimitsRequest
     ) -> pb.GetFunctionLimitsResponse:
         return pb.GetFunctionLimitsResponse(limits=self._limits.get(request.function))
+
+
+def _check_combination(message: pb.FunctionLimits) -> None:
+    """Refuse limits that exclude each other, as a balancer does."""
+    limits = _function_limits.limits_of(message)
+    if limits.key_debounce_max and not limits.key_debounce:
+        raise invalid("LIMITS", "key_debounce_max is set without a debounce: give key_debounce too")
+    rules = []
+    if limits.key_order == "strict":
+        rules.append("key_order")
+    if limits.key_debounce:
+        rules.append("key_debounce")
+    if limits.on_limit in ("keep-first", "keep-latest"):
+        rules.append(f"on_limit {limits.on_limit}")
+    if len(rules) > 1:
+        raise invalid("LIMITS", f"{' and '.join(rules)} exclude each other: keep one of them")
+    is_cluster_wide = bool(rules) and limits.on_limit != "keep-latest"
+    if is_cluster_wide and message.scope == _function_limits.SCOPE_BALANCER:
+        raise invalid("LIMITS", f"{rules[0]} holds for the whole cluster: leave the scope out")

@@ -8,22 +8,37 @@ import {
   type UpdateFunctionLimitsRequest,
 } from "../gen/reparto/v1/admin_pb.js";
 import { fromWire } from "../limits/convert.js";
-import { refusal } from "./refusals.js";
+import { invalid, refusal } from "./refusals.js";
 
 /** Adds the calls of `Limits`. The fake keeps the limits, and does not apply them. */
 export function serveLimits(router: ConnectRouter): ConnectRouter {
   const byFunction = new Map<string, FunctionLimits | undefined>();
   return router
     .rpc(AdminService.method.setFunctionLimits, (request) => {
+      if (request.limits) checkCombination(request.limits);
       byFunction.set(request.function, request.limits);
       return {};
     })
     .rpc(AdminService.method.updateFunctionLimits, (request) => {
       const limits = updated(byFunction.get(request.function) ?? create(FunctionLimitsSchema), request);
+      checkCombination(limits);
       byFunction.set(request.function, limits);
       return { limits };
     })
     .rpc(AdminService.method.getFunctionLimits, (request) => ({ limits: byFunction.get(request.function) }));
+}
+
+/** Refuses limits that exclude each other, as a balancer does. */
+function checkCombination(limits: FunctionLimits): void {
+  const { keyOrder, keyDebounce, keyDebounceMax, onLimit } = fromWire(limits);
+  if (keyDebounceMax && !keyDebounce)
+    throw invalid("LIMITS", "key_debounce_max is set without a debounce: give key_debounce too");
+  const rules: string[] = [];
+  if (keyOrder === "strict") rules.push("key_order");
+  if (keyDebounce) rules.push("key_debounce");
+  if (onLimit === "keep-first" || onLimit === "keep-latest") rules.push(`on_limit ${onLimit}`);
+  if (rules.length > 1)
+    throw invalid("LIMITS", `${rules.join(" and ")} exclude each other: keep one of them`);
 }
 
 /** Applies a request of the SDK, which lists each limit that it names in `remove`, also those with a new value. */

@@ -91,7 +91,10 @@ class TaskResult(base.TaskResult):
         self.refresh()
 
     def answer(self, value: Any = None, *, fail: str | None = None, message: str = "") -> None:
-        """Give a manual task its return value, and refresh this result; see `Client.answer`."""
+        """Give a manual task its return value, and refresh this result; see `Client.answer`.
+
+        It is sent at once, also inside a transaction, so that the caller sees a refusal.
+        """
         encoded = of_result(json.dumps(normalize_json(value)).encode(), True)
         result = None if fail and value is None else encoded
         self._arrived().client.answer(self.id, result, fail=fail, message=message)

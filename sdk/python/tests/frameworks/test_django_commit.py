@@ -152,3 +152,26 @@ def test_commit_does_not_wait_for_each_task_in_an_outage(shop: Project, balancer
     shop.append("settings.py", f"sent = []; OPTIONS |= {options}")
     balancer.process.kill()
     shop.shell(IMPORTS + OUTAGE)
+
+
+ANSWERS = """
+import contextlib
+
+at_once, deferred = (echo.using(manual=True).enqueue() for _ in range(2))
+with contextlib.suppress(KeyError), transaction.atomic():
+    at_once.answer("approved")
+    assert pytest.raises(NoVerdict, at_once.answer, "rejected").value.reason == "TASK_FINISHED"
+    transaction.on_commit(lambda: deferred.answer("rolled back"))
+    raise KeyError
+assert at_once.info().done and not deferred.info().done
+with pytest.raises(NoVerdict) as refused, transaction.atomic():
+    transaction.on_commit(lambda: deferred.answer("approved"))
+    transaction.on_commit(lambda: deferred.answer("rejected"))
+assert refused.value.reason == "TASK_FINISHED"
+assert deferred.wait() == "approved"
+"""
+
+
+def test_answer_is_sent_at_once_unless_it_is_in_on_commit(shop: Project) -> None:
+    shop.append("settings.py", "OPTIONS['enqueue_on_commit'] = True")
+    shop.shell(IMPORTS + ANSWERS)

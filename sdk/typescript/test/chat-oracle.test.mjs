@@ -327,9 +327,10 @@ describe.each(["ai-6", "ai"])("with the package %s", (ai) => {
       await chat.say("locate");
       await chat.call("addToolOutput", { tool: "locate", toolCallId: "locate", output: "Madrid" });
       await chat.call("sendMessage");
-      expect((await chat.view()).error).toContain("give the tool an execute");
+      const error = async () => (await chat.view()).error; // it changes when React has rendered
+      await expect.poll(error).toContain("give the tool an execute");
       await chat.call("sendMessage", { parts: [{ type: "data-x", data: 1 }] });
-      expect((await chat.view()).error).toContain('"data-x"');
+      await expect.poll(error).toContain('"data-x"');
       await chat.say("next");
       await chat.shows("to next.");
     });

@@ -36,7 +36,9 @@ const (
 // catalog describes the services that the worker offers.
 type catalog struct {
 	services []string
-	// files has the descriptors that the server has given. It is empty without reflection.
+	// described has the services in the server's descriptors, by full name. It is empty without reflection.
+	described map[string]*descriptorpb.ServiceDescriptorProto
+	// files has those descriptors, unless they are invalid. For example, grpc-js describes a map field wrongly.
 	files *protoregistry.Files
 }
 
@@ -45,12 +47,11 @@ type catalog struct {
 func (c *catalog) unaryMethods() map[string][]string {
 	all, room := map[string][]string{}, task.MaxWorkerFuncs-len(c.services)
 	for _, name := range c.services {
-		service := c.describe(name)
-		for i := 0; service != nil && i < service.Methods().Len() && room > 0; i++ {
-			m := service.Methods().Get(i)
-			isUnary := !m.IsStreamingClient() && !m.IsStreamingServer()
-			if isUnary && task.CheckFunction(method.Route(name)+string(m.Name())) == nil {
-				all[name] = append(all[name], string(m.Name()))
+		for _, m := range c.described[name].GetMethod() {
+			isUnary := !m.GetClientStreaming() && !m.GetServerStreaming()
+			isValid := protoreflect.Name(m.GetName()).IsValid() && task.CheckFunction(method.Route(name)+m.GetName()) == nil
+			if isUnary && isValid && room > 0 {
+				all[name] = append(all[name], m.GetName())
 				room--
 			}
 		}
@@ -58,19 +59,13 @@ func (c *catalog) unaryMethods() map[string][]string {
 	return all
 }
 
-// describe returns nil for a service without a descriptor.
-func (c *catalog) describe(name string) protoreflect.ServiceDescriptor {
-	found, _ := c.files.FindDescriptorByName(protoreflect.FullName(name))
-	service, _ := found.(protoreflect.ServiceDescriptor)
-	return service
-}
-
 // readCatalog asks the server for its services. An error that is no mismatchError may pass.
-func (h *grpcHandler) readCatalog(ctx context.Context) (*catalog, error) {
+func (h *grpcHandler) readCatalog(ctx context.Context, isReady bool) (*catalog, error) {
 	ctx, cancel := context.WithTimeout(h.server.outgoing(ctx), catalogTimeout)
 	defer cancel()
 	r, listed, err := openReflection(ctx, h.conn)
-	if isPassing(err) {
+	mayBeLoading := !isReady && status.Code(err) != codes.Unimplemented
+	if isPassing(err) || err != nil && mayBeLoading {
 		return nil, err
 	}
 	if err != nil {
@@ -93,8 +88,9 @@ func (h *grpcHandler) readCatalog(ctx context.Context) (*catalog, error) {
 		h.log.Warn("the server's descriptors are invalid, so the balancer's reflection omits its services", "error", err)
 		c.files = new(protoregistry.Files)
 	}
+	c.described = r.services()
 	for _, name := range c.services {
-		if !slices.Contains(listed, name) && c.describe(name) == nil {
+		if !slices.Contains(listed, name) && c.described[name] == nil {
 			return nil, mismatchf("the server has no service %s%s Give some of these: %s",
 				name, suggestionOrStop(name, listed), strings.Join(listed, ", "))
 		}
@@ -227,6 +223,18 @@ func (r *reflection) files(services []string) (*protoregistry.Files, error) {
 	}
 	set := &descriptorpb.FileDescriptorSet{File: slices.Collect(maps.Values(r.byName))}
 	return protodesc.FileOptions{AllowUnresolvable: true}.NewFiles(set)
+}
+
+// services returns those in the files that were fetched, by full name.
+func (r *reflection) services() map[string]*descriptorpb.ServiceDescriptorProto {
+	all := map[string]*descriptorpb.ServiceDescriptorProto{}
+	for _, file := range r.byName {
+		for _, service := range file.GetService() {
+			name := protoreflect.FullName(file.GetPackage()).Append(protoreflect.Name(service.GetName()))
+			all[string(name)] = service
+		}
+	}
+	return all
 }
 
 // fetch keeps the files in the answer to a request, and returns the imports of the new ones.

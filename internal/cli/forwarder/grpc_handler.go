@@ -29,6 +29,8 @@ type grpcHandler struct {
 	conn    *grpc.ClientConn
 	log     *slog.Logger // its records have the server's URL
 	monitor *monitor
+	// isSick says that the server's last answer about its health was another status than SERVING, as while it loads.
+	isSick atomic.Bool
 }
 
 // handlers returns a function for each method that is known to be unary, and a route for each service.
@@ -152,7 +154,7 @@ func (h *grpcHandler) statusFor(ctx context.Context, err error) error {
 	if call.hasBegun.Load() {
 		h.monitor.doubt()
 	} else {
-		message = "the server takes no call"
+		message = "the server takes no call, so this one has not run"
 		h.monitor.refused()
 	}
 	h.log.Warn(message, "error", err)
@@ -161,7 +163,7 @@ func (h *grpcHandler) statusFor(ctx context.Context, err error) error {
 
 // observedCall says how far a call to the server has come.
 type observedCall struct {
-	hasBegun  atomic.Bool // it has had a connection
+	hasBegun  atomic.Bool // it has had a connection, and the server has not declared it unprocessed
 	hasStatus atomic.Bool // the server has ended it with trailers
 	// mayReturn is set if the call may return to the balancer's queue. Only the handler's goroutine uses it.
 	mayReturn bool
@@ -184,7 +186,12 @@ func observedIn(ctx context.Context) *observedCall {
 type callObserver struct{}
 
 func (callObserver) HandleRPC(ctx context.Context, event stats.RPCStats) {
-	switch event.(type) {
+	switch event := event.(type) {
+	case *stats.Begin:
+		// gRPC makes such an attempt only if the server has not processed the one before, as at a graceful stop.
+		if call := observedIn(ctx); call != nil && event.IsTransparentRetryAttempt {
+			call.hasBegun.Store(false)
+		}
 	case *stats.OutHeader:
 		if call := observedIn(ctx); call != nil {
 			call.hasBegun.Store(true)

@@ -32,6 +32,11 @@ func (h *grpcHandler) probe(ctx context.Context) error {
 	}
 	code := status.Code(err)
 	isRefused := code == codes.Unauthenticated || code == codes.PermissionDenied
+	// For example, an interceptor that demands a tenant's name in each call answers INVALID_ARGUMENT.
+	tellsNoHealth := isRefused || code == codes.Unimplemented || code == codes.NotFound || code == codes.InvalidArgument
+	if err == nil {
+		h.isSick.Store(resp.GetStatus() != healthpb.HealthCheckResponse_SERVING)
+	}
 	switch {
 	case resp.GetStatus() == healthpb.HealthCheckResponse_SERVING:
 		return nil
@@ -39,9 +44,11 @@ func (h *grpcHandler) probe(ctx context.Context) error {
 		return fmt.Errorf("its health service says %v", resp.GetStatus())
 	case ctx.Err() != nil:
 		return context.Cause(ctx)
+	case code == codes.ResourceExhausted && call.hasStatus.Load() && !h.isSick.Load(): // our own calls may fill it
+		return nil
 	case isRefused && h.server.Token != nil:
 		return fmt.Errorf("it refuses the token of --forward-token-file: %w", err)
-	case service == "" && (isRefused || code == codes.Unimplemented || code == codes.NotFound):
+	case service == "" && tellsNoHealth:
 		return nil
 	case isRefused:
 		return fmt.Errorf("its health service needs a token: give one with --forward-token-file: %w", err)
@@ -50,7 +57,7 @@ func (h *grpcHandler) probe(ctx context.Context) error {
 	case code == codes.NotFound: // a server may set its first status only after loading
 		return fmt.Errorf("its health service does not know %q: check the name in --forward-health", service)
 	}
-	return fmt.Errorf("its health check fails: %w", err)
+	return fmt.Errorf("its health check fails, and must answer SERVING, or UNIMPLEMENTED without a health service: %w", err)
 }
 
 var errClosesConnections = errors.New("it closes connections without an answer: check that this is its port for gRPC")

@@ -93,17 +93,24 @@ func (s *GRPCServer) Serve(
 	return run(ctx, h.handlers(found))
 }
 
-// awaitCatalog waits until the server is ready, and has answered the questions about its services.
+// awaitCatalog waits until the server has answered the questions about its services. It also asks a server that says
+// NOT_SERVING, so that the calls wait for that one and don't get UNIMPLEMENTED. Only a ready server can be a mismatch.
 func (h *grpcHandler) awaitCatalog(ctx context.Context) (*catalog, error) {
-	for h.monitor.awaitReady(ctx) {
-		found, err := h.readCatalog(ctx)
-		if err == nil || isMismatch(err) {
+	for ctx.Err() == nil {
+		waiting, cancel := context.WithTimeout(ctx, probeInterval)
+		isReady := h.monitor.awaitReady(waiting)
+		cancel()
+		if !isReady && !h.isSick.Load() {
+			continue
+		}
+		found, err := h.readCatalog(ctx, isReady)
+		if err == nil || isReady && isMismatch(err) {
 			return found, err
 		}
-		if ctx.Err() == nil {
+		if isReady && ctx.Err() == nil {
 			h.log.Warn("the server has not listed its services, so the worker asks again", "error", err)
+			loop.Sleep(ctx, probeInterval)
 		}
-		loop.Sleep(ctx, probeInterval)
 	}
 	return nil, context.Cause(ctx)
 }

@@ -60,7 +60,7 @@ func parseURL(address string) (*url.URL, error) {
 	case strings.HasPrefix(address, "/") && !strings.HasPrefix(address, "//"):
 		return nil, errors.New("unix: is missing before the path of a socket: give NAME=unix:/run/app.sock")
 	case !hasScheme:
-		return nil, errors.New("http:// is missing before the host: give NAME=URL, " + example)
+		return nil, errors.New("http:// is missing before the host, or grpc:// for a gRPC server: give NAME=URL, " + example)
 	case strings.ContainsFunc(address, unicode.IsSpace):
 		return nil, errors.New("the URL has a space: give one URL, and write a space in its path as %20")
 	case err != nil || base.Scheme != "http" && base.Scheme != "https" || base.Hostname() == "":

@@ -26,18 +26,24 @@ type methodTable struct {
 
 // MethodInfo describes a method or a service.
 type MethodInfo struct {
-	// Offered says that a session offers it now. Otherwise the last one ended at Withdrawn.
+	// Offered says that a session offers it now. Otherwise the last one paused or ended at Withdrawn.
 	Offered   bool
 	Withdrawn time.Time
+	// HasPausedWorker says that a session will offer it again when its pause ends.
+	HasPausedWorker bool
 	// Repeatable says that all sessions allow the method to run again, or that the last one did.
 	Repeatable bool
 }
 
 type methodEntry struct {
 	MethodInfo
-	offers, repeatable int
+	offers, repeatable int           // of the sessions that are not paused
+	paused             int           // sessions
 	place              *list.Element // in withdrawn
 }
+
+// sessionChange says by how many the sessions that offer some names change, and the paused ones that have them.
+type sessionChange struct{ offers, paused int }
 
 // FindMethod describes a gRPC method, a service, a method.Route or a forward.Route that is offered, or was.
 func (d *Dispatcher) FindMethod(name string) (_ MethodInfo, found bool) {
@@ -61,8 +67,8 @@ func (d *Dispatcher) MethodsChanged() <-chan struct{} {
 	return m.changed
 }
 
-// count adds the methods of a session with delta 1, and removes them with -1.
-func (m *methodTable) count(r *Registration, delta int) {
+// count applies a change to the methods of a session.
+func (m *methodTable) count(r *Registration, delta sessionChange) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, f := range r.Functions {
@@ -78,7 +84,7 @@ func (m *methodTable) count(r *Registration, delta int) {
 	}
 }
 
-func (m *methodTable) countName(name string, delta int, repeatable bool) {
+func (m *methodTable) countName(name string, delta sessionChange, repeatable bool) {
 	e := m.byName[name]
 	if e == nil {
 		if m.byName == nil {
@@ -87,21 +93,27 @@ func (m *methodTable) countName(name string, delta int, repeatable bool) {
 		e = &methodEntry{}
 		m.byName[name] = e
 	}
-	if e.offers += delta; repeatable {
-		e.repeatable += delta
+	if e.place != nil {
+		m.withdrawn.Remove(e.place)
+		e.place = nil
+	}
+	e.offers += delta.offers
+	e.paused += delta.paused
+	if repeatable {
+		e.repeatable += delta.offers
 	}
 	if e.Offered != (e.offers > 0) && m.changed != nil {
 		close(m.changed)
 		m.changed = nil
 	}
-	if e.Offered = e.offers > 0; !e.Offered {
-		e.Withdrawn, e.place = time.Now(), m.withdrawn.PushBack(name)
+	e.Offered, e.HasPausedWorker = e.offers > 0, e.paused > 0
+	if e.Offered {
+		e.Repeatable = e.repeatable == e.offers
 		return
 	}
-	e.Repeatable = e.repeatable == e.offers
-	if e.place != nil {
-		m.withdrawn.Remove(e.place)
-		e.place = nil
+	e.Withdrawn = time.Now()
+	if !e.HasPausedWorker {
+		e.place = m.withdrawn.PushBack(name)
 	}
 }
 

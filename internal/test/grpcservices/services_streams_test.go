@@ -17,6 +17,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
+	"reparto/internal/api"
 	"reparto/internal/server"
 	"reparto/internal/test/testkit"
 	"reparto/worker"
@@ -170,7 +171,8 @@ func TestServices_HealthSaysNotServing_GetsNoCallsUntilItServes(t *testing.T) {
 	for _, names := range [][]string{{""}, {"test.A", "test.B"}} {
 		t.Run(fmt.Sprint(names), func(t *testing.T) {
 			t.Parallel()
-			b, h := start(t, server.Options{}), health.NewServer()
+			// A paused worker keeps its methods known for longer than they are remembered.
+			b, h := start(t, server.Options{API: api.Options{RememberMethods: 1}}), health.NewServer()
 			set := func(s healthpb.HealthCheckResponse_ServingStatus) {
 				for _, name := range names {
 					h.SetServingStatus(name, s)

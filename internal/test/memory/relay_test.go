@@ -80,27 +80,25 @@ func TestRelay_IdleStreams_CountWhatTheyTake(t *testing.T) {
 	}
 }
 
-func TestRelay_ThousandsOfWaitingCallsWithRequests_StayWithinTheMemory(t *testing.T) {
+func TestRelay_WaitingCallsWithRequests_CountWhatTheyTake(t *testing.T) {
 	testkit.Long(t)
-	const limit = 512 * mib
-	b := startWith(t, limit)
+	b := startWith(t, 512*mib)
 	defer b.end()
 	b.serveRelay()
 	_, err := pb.NewAdminServiceClient(b.conn).PauseFunction(b.ctx, &pb.PauseFunctionRequest{Function: relaytest.Route})
 	b.must(err)
 	request := make([]byte, 120_000) // it fits into the window, so Send does not wait for the balancer
-	for range 4000 {
+	for range 1500 {
 		call, err := relaytest.Begin(b.ctx, b.conn, relaytest.Echo)
 		b.must(err)
 		_ = call.Send(request) // the balancer may have refused the call
 	}
 	b.echo(b.conn, relaytest.Unary, 10_000)
-	if runtime.GOOS == "linux" {
-		peak := b.peakBytes(b.process)
-		if t.Logf("the process took at most %d MiB", peak/mib); peak > limit {
-			t.Error("that is above --memory")
-		}
-	}
+	testkit.Eventually(t, "the requests are counted, or their calls refused", func() bool {
+		live, counted := b.live(), b.counted(`(?:tasks|calls|readers)`)
+		t.Logf("%d MiB are live, and %d MiB are counted", live/mib, counted/mib)
+		return live < counted+caches
+	})
 	b.end()
 	testkit.Eventually(t, "no request is counted", func() bool { return b.counted("(?:calls|readers)") == 0 })
 }

@@ -118,6 +118,20 @@ func TestRelay_RequestsOfWaitingCallsFillTheirMemory_NewCallsAreRefused(t *testi
 	}
 }
 
+func TestRelay_WaitingCallsEndUnopened_FreeTheirMemory(t *testing.T) {
+	simulate(t, func(t *testing.T, at *site) {
+		b := at.pausedRelay()
+		b.command("functions", "limits", relaytest.Route, "--max-wait", "1m")
+		for range 2 {
+			calls := b.queueRelayed(30, make([]byte, 100_000))
+			wantEnd(t, calls[15].End(), "DeadlineExceeded TASK_EXPIRED", "")
+			wantEnd(t, calls[29].End(), "ResourceExhausted QUEUE_FULL", "")
+			time.Sleep(time.Minute)
+			b.wantNoRelayedMemory()
+		}
+	})
+}
+
 func TestRelay_WaitingCallsFillTheirMemory_ACallWithAFreeWorkerRuns(t *testing.T) {
 	simulate(t, func(t *testing.T, at *site) {
 		b := at.pausedRelay()

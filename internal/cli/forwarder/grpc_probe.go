@@ -49,6 +49,7 @@ func (h *grpcHandler) probe(ctx context.Context) error {
 	case isRefused && h.server.Token != nil:
 		return fmt.Errorf("it refuses the token of --forward-token-file: %w", err)
 	case service == "" && tellsNoHealth:
+		h.isSick.Store(false)
 		return nil
 	case isRefused:
 		return fmt.Errorf("its health service needs a token: give one with --forward-token-file: %w", err)

@@ -209,6 +209,16 @@ func TestServices_HealthSaysNotServing_GetsNoCallsUntilItServes(t *testing.T) {
 	}
 }
 
+func TestServices_PausedWorkerLeaves_ItsServiceIsForgotten(t *testing.T) {
+	b, h := start(t, server.Options{API: api.Options{RememberMethods: 1}}), health.NewServer()
+	h.SetServingStatus("", healthpb.HealthCheckResponse_NOT_SERVING)
+	kill := b.serveWithHealth("sick", h, new(atomic.Int32))
+	testkit.Eventually(t, "the worker has paused", func() bool { return b.health("test.A") == "NOT_SERVING" })
+	kill()
+	testkit.Eventually(t, "the service is unknown", func() bool { return b.health("test.A") == "NotFound" })
+	b.wantError(b.call(b.ctx, do, "").err, codes.Unimplemented, "UNKNOWN_METHOD")
+}
+
 func TestServices_OneOfTwoServicesIsNotServing_StillGetsCalls(t *testing.T) {
 	b, h := start(t, server.Options{}), health.NewServer()
 	h.SetServingStatus("test.B", healthpb.HealthCheckResponse_NOT_SERVING)

@@ -18,8 +18,12 @@ import (
 	"reparto/internal/wire/relay"
 )
 
-// relayBytes is what a relayed call takes in memory beside callBytes, with its goroutines and small messages.
-const relayBytes = 24<<10 + output.FreeRelayBytes
+const (
+	// RelayBatchBytes is how much memory of small messages a RelayCaller may keep after its Send has returned.
+	RelayBatchBytes = 8 << 10
+	// relayBytes is what a relayed call takes in memory beside callBytes, with its goroutines and small messages.
+	relayBytes = 24<<10 + output.FreeRelayBytes + RelayBatchBytes
+)
 
 // RelayCaller is the caller's end of a relayed call. One goroutine calls Recv, and another one the methods that send.
 // They may block, and must fail once the border has ended the call.
@@ -28,7 +32,7 @@ type RelayCaller interface {
 	// call's context.
 	Recv() ([]byte, error)
 	SendHeader(metadata.MD) error
-	// Send blocks for as long as the connection holds the message, which may be beyond the end of the call.
+	// Send blocks for as long as the connection holds more than RelayBatchBytes, even beyond the end of the call.
 	Send(message []byte) error
 }
 

@@ -7,6 +7,7 @@ import (
 	"net/url"
 	"regexp"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -320,6 +321,29 @@ func TestRelay_CallersStall_TheOldestEndAndOthersGoOn(t *testing.T) {
 		}
 		leave()
 		b.wantNoRelayedMemory()
+	})
+}
+
+func TestRelay_CallerOfEmptyMessagesStalls_GRPCKeepsOnlyABatch(t *testing.T) {
+	simulate(t, func(t *testing.T, at *site) {
+		b := at.balancer("a", smallAccount())
+		var sent atomic.Int64
+		b.work(relaytest.Handlers(func(s relaytest.Stream) error {
+			for s.Send(nil) == nil {
+				sent.Add(1)
+			}
+			return nil
+		}), 1)
+		testkit.Eventually(t, "the route is offered", func() bool { return b.s.services.IsRelayed(relaytest.Own) })
+		conn := b.dialPlainly(smallWindow)
+		defer conn.Close()
+		_, _ = relaytest.Begin(t.Context(), conn, relaytest.Own)
+		time.Sleep(time.Second)
+		// An empty message has 5 bytes in the client's window, and costs 128 bytes of the relay's credit.
+		const inWindow, inRelay = 64 << 10 / 5, 256 << 10 / 128
+		if n := sent.Load(); n < inWindow || n > inWindow+inRelay+100 {
+			t.Errorf("the service has sent %d messages", n)
+		}
 	})
 }
 

@@ -21,7 +21,7 @@ import (
 // relayMethod serves an admitted call of a method that is relayed.
 func (s *Server) relayMethod(ctx context.Context, name string, stream grpc.ServerStream) error {
 	m := &api.RelayedMethod{
-		Method: name, Caller: relayCaller{newSender(stream)}, Window: s.opt.Window, Go: s.events.streams.Go,
+		Method: name, Caller: &relayCaller{sender: newSender(stream)}, Window: s.opt.Window, Go: s.events.streams.Go,
 		Draining: s.events.draining, DrainTimeout: s.opt.DrainTimeout,
 	}
 	m.Metadata, _ = metadata.FromIncomingContext(ctx)
@@ -31,17 +31,33 @@ func (s *Server) relayMethod(ctx context.Context, name string, stream grpc.Serve
 }
 
 // relayCaller implements api.RelayCaller. gRPC ends the call at any error of RecvMsg but io.EOF.
-type relayCaller struct{ *sender }
+type relayCaller struct {
+	*sender
+	batched int // the memory of the messages since the last one that gRPC has freed; only Send uses it
+}
 
-func (c relayCaller) Recv() ([]byte, error) {
+// queuedMessageBytes is about what gRPC needs for a queued message, beside its data.
+const queuedMessageBytes = 256
+
+func (c *relayCaller) Recv() ([]byte, error) {
 	var message wire.Raw
 	err := c.RecvMsg(&message)
 	return message, err
 }
 
-// Send waits until gRPC has freed the message. For a client that does not read, gRPC keeps it even after the call's
-// end, and frees none when the connection closes.
-func (c relayCaller) Send(message []byte) error {
+// Send does not wait for each small message, so that gRPC can write several at once. gRPC frees them in order.
+func (c *relayCaller) Send(message []byte) error {
+	c.batched += len(message) + queuedMessageBytes
+	if c.batched > api.RelayBatchBytes {
+		c.batched = 0
+		return c.sendAndWait(message)
+	}
+	return c.ServerStream.SendMsg(new(wire.Raw(message)))
+}
+
+// sendAndWait waits until gRPC has freed the message. For a client that does not read, gRPC keeps it even after the
+// call's end, and frees none when the connection closes.
+func (c *relayCaller) sendAndWait(message []byte) error {
 	freed := make(chan struct{})
 	var holders atomic.Int32 // the buffers that gRPC has, and this function until SendMsg has returned
 	hold := func(n int) {

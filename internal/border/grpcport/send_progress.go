@@ -99,6 +99,10 @@ func (c codec) Marshal(v any) (mem.BufferSlice, error) {
 		return c.Codec.Marshal(v)
 	}
 	buffers, err := c.Codec.Marshal(s.message)
+	if err == nil && s.watchAll && buffers.Len() == 0 { // gRPC also queues an empty message
+		buffers.Free()
+		return appendWatched(nil, mem.SliceBuffer(nil), s), nil
+	}
 	pieces := buffers[:0] // in place, if each buffer is one piece
 	if slices.ContainsFunc(buffers, func(b mem.Buffer) bool { return b.Len() > pieceSize }) {
 		pieces = make(mem.BufferSlice, 0, len(buffers)+buffers.Len()/pieceSize)
@@ -130,6 +134,9 @@ func appendWatched(to mem.BufferSlice, b mem.Buffer, s *sender) mem.BufferSlice 
 	w.whole, w.moved, w.buffered = b, s.moved, s.buffered
 	for data := range slices.Chunk(b.ReadOnlyData(), pieceSize) {
 		w.pieces = append(w.pieces, piece{data, w})
+	}
+	if b.Len() == 0 {
+		w.pieces = append(w.pieces, piece{nil, w})
 	}
 	w.refs.Store(int32(len(w.pieces)))
 	if w.buffered != nil {

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strconv"
 	"testing"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 
@@ -99,9 +100,15 @@ func TestStore_OldSnapshot_LaterCallsCostNoMore(t *testing.T) {
 					}
 				}
 			}
+			measure := func() int {
+				// Each settlePause, one write settles the counts of all writes since. It must not be among the 20.
+				d.settled = time.Now().Add(time.Hour)
+				defer func() { d.settled = time.Time{} }()
+				return d.blocks(calls(20))
+			}
 			d.passMessage(0) // an empty index costs less than any other
 			calls(300)()
-			first := d.blocks(calls(20))
+			first := measure()
 			if c.age == nil {
 				calls(3000)()
 			} else {
@@ -109,7 +116,7 @@ func TestStore_OldSnapshot_LaterCallsCostNoMore(t *testing.T) {
 				calls(1)() // it may step over what has come since the last one
 			}
 			const spare = 12 // for each call, since the indexes get another level
-			if later := d.blocks(calls(20)); later > first+20*spare {
+			if later := measure(); later > first+20*spare {
 				t.Errorf("20 calls touch %d blocks at first, and %d later", first, later)
 			}
 		})

@@ -20,7 +20,7 @@ import (
 const (
 	// windowsShare and earlyShare are the parts of the account for whole windows, and for all early requests.
 	windowsShare, earlyShare = 6, 3
-	// readAheadAfter is the time in which a free worker opens a call, which the waiting calls then can't get refused.
+	// readAheadAfter lets a free worker open a call first, so that a full budget refuses only calls that wait.
 	readAheadAfter = 50 * time.Millisecond
 	// A call stops reading ahead when it has this many messages or bytes.
 	readAheadMessages, readAheadBytes = 64, 64 << 10
@@ -38,9 +38,8 @@ type earlyRequests struct {
 	m      *RelayedMethod
 
 	// These are nil unless the call reads ahead.
-	messages chan []byte   // closed when the reading has ended
-	refused  chan struct{} // closed if the messages don't fit into the budget
-	err      error         // of the caller's Recv; set before messages is closed
+	messages chan []byte // closed when the reading has ended
+	err      error       // of the caller's Recv; set before messages is closed
 
 	mu         sync.Mutex
 	held       account.Holding
@@ -84,15 +83,16 @@ func (e *earlyRequests) release() {
 }
 
 // readAhead begins to read the first requests. The channel is closed if the call must end with errEarlyFull.
-func (e *earlyRequests) readAhead() (refused <-chan struct{}) {
-	e.messages, e.refused = make(chan []byte, readAheadMessages), make(chan struct{})
+func (e *earlyRequests) readAhead() <-chan struct{} {
+	e.messages = make(chan []byte, readAheadMessages)
+	refused := make(chan struct{})
 	e.m.Go(func() {
 		defer close(e.messages)
 		if !e.readFirst() {
-			close(e.refused)
+			close(refused)
 		}
 	})
-	return e.refused
+	return refused
 }
 
 // readFirst reports whether the requests fit into the budget.

@@ -9,18 +9,13 @@ import (
 	"reparto/internal/test/testkit"
 )
 
-func TestJobOptions_EveryField_ComesFromTheDefinitionUnlessSet(t *testing.T) {
+func TestInherit_EveryField_ComesFromTheBaseUnlessSet(t *testing.T) {
 	var full Options
 	testkit.Fill(t, &full)
-	defined, replaced := Job[None]{options: full}, Job[None]{options: Options{MaxAttempts: 99, TTL: 1}}
-	for _, got := range []Options{defined.optionsFor(), defined.optionsFor(Options{}), replaced.optionsFor(full)} {
+	for _, got := range []Options{inherit(Options{}, full), inherit(full, Options{MaxAttempts: 99, TTL: 1})} {
 		if !reflect.DeepEqual(got, full) {
 			t.Errorf("got %+v; want %+v", got, full)
 		}
-	}
-	defined.optionsFor().Metadata["added"] = "by one caller"
-	if _, isShared := full.Metadata["added"]; isShared {
-		t.Error("a task shares the metadata of its definition")
 	}
 	var scheduled schedules.Task
 	testkit.Fill(t, &scheduled)

@@ -105,7 +105,7 @@ func (f Function[In, Out]) Wait(ctx context.Context, c *client.Client, id string
 
 // Task returns the options with the function and the payload, for calls such as EnqueueAll and Chain.
 func (f Function[In, Out]) Task(in In, options ...client.DurableTask) (client.DurableTask, error) {
-	t := optional.Merge(options)
+	t := merge(Options{}, options)
 	payload, err := f.encode(in, t.Function, t.Payload)
 	t.Function, t.Payload, t.Metadata = f.name, payload, jsonstring.Marked(t.Metadata, payload)
 	f.defaults.fill(&t.MaxAttempts, &t.Priority, &t.AttemptTimeout)

@@ -4,41 +4,39 @@ package optional
 import (
 	"maps"
 	"reflect"
+	"slices"
 )
 
 // Merge returns the zero value for no options. Of several, each field that a later one sets replaces that of an earlier
 // one, and maps of strings, such as Metadata, are merged. T must be a struct with only exported fields.
 func Merge[T any](options []T) (merged T) {
-	if len(options) == 0 {
+	switch len(options) {
+	case 0:
 		return merged
+	case 1:
+		return options[0]
 	}
-	return MergeOver(options[0], options[1:]...)
-}
-
-// MergeOver is like Merge, with base as the first of the options.
-func MergeOver[T any](base T, options ...T) T {
-	for _, later := range options {
-		base = overlay(base, later)
-	}
-	return base
+	return mergeSeveral(slices.Clone(options)) // the copy keeps the usual caller's slice on its stack
 }
 
 // alternatives are the pairs of fields that give one setting in two ways. Either replaces both.
 var alternatives = map[string]string{"RunAt": "Delay", "Delay": "RunAt", "ExpireAt": "TTL", "TTL": "ExpireAt"}
 
-func overlay[T any](earlier, later T) T {
-	to, from := reflect.ValueOf(&earlier).Elem(), reflect.ValueOf(&later).Elem()
-	for i := range from.NumField() {
-		if from.Field(i).IsZero() {
-			continue
+func mergeSeveral[T any](options []T) (merged T) {
+	all := reflect.ValueOf(&merged).Elem()
+	for _, o := range options {
+		later := reflect.ValueOf(o)
+		for field, value := range later.Fields() {
+			if value.IsZero() {
+				continue
+			}
+			if other := all.FieldByName(alternatives[field.Name]); other.IsValid() {
+				other.Set(later.FieldByName(alternatives[field.Name]))
+			}
+			set(all.FieldByIndex(field.Index), value)
 		}
-		name, hasAlternative := alternatives[from.Type().Field(i).Name]
-		if hasAlternative && to.FieldByName(name).IsValid() {
-			to.FieldByName(name).Set(from.FieldByName(name))
-		}
-		set(to.Field(i), from.Field(i))
 	}
-	return earlier
+	return merged
 }
 
 func set(field, value reflect.Value) {

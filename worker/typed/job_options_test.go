@@ -17,6 +17,10 @@ func TestInherit_EveryField_ComesFromTheBaseUnlessSet(t *testing.T) {
 			t.Errorf("got %+v; want %+v", got, full)
 		}
 	}
+	inherit(Options{}, full).Metadata["added"] = "by one caller"
+	if _, isShared := full.Metadata["added"]; isShared {
+		t.Error("a task shares the metadata of its definition")
+	}
 	var scheduled schedules.Task
 	testkit.Fill(t, &scheduled)
 	if got := scheduledTask(optionsOf(scheduled)); !reflect.DeepEqual(got, scheduled) {

@@ -208,7 +208,10 @@ configs:
           default_backend web
       backend relay_methods
           option http-server-close
-          http-response del-header content-length
+          acl is_status res.hdr(grpc-status) -m found
+          http-response return status 200 hdr grpc-status %[res.fhdr(grpc-status)] hdr grpc-message %[res.fhdr(grpc-message)] hdr grpc-status-details-bin %[res.fhdr(grpc-status-details-bin)] if is_status { res.hdr(transfer-encoding) -m found }
+          http-after-response set-header content-type application/grpc if is_status
+          http-after-response del-header content-length
           server self 127.0.0.1:8078 no-check no-ssl
       frontend relayed_methods
           bind 127.0.0.1:8078

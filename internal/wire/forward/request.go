@@ -17,6 +17,7 @@ const (
 	queryKey   = "http:query"
 	headersKey = "http:headers"
 	originKey  = "http:origin"
+	tagKey     = "http:session-tag"
 )
 
 // IsContent reports whether a key of metadata has the query or the headers of a request.

@@ -1,0 +1,28 @@
+package forward
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+)
+
+// tagLen is the number of hexadecimal digits in a tag.
+const tagLen = 12
+
+// TagOf returns the tag that the worker with this ID puts before the IDs of its server's sessions.
+func TagOf(workerID string) string {
+	sum := sha256.Sum256([]byte(workerID))
+	return hex.EncodeToString(sum[:tagLen/2])
+}
+
+// TagIn returns the tag of the worker that has the session of a request, or "". The caller may have made it up.
+func TagIn(metadata map[string]string) string {
+	if tag := metadata[tagKey]; isTag(tag) {
+		return tag
+	}
+	return ""
+}
+
+func isTag(s string) bool {
+	_, err := hex.DecodeString(s)
+	return len(s) == tagLen && err == nil
+}

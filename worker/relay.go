@@ -83,12 +83,14 @@ func brokenRelay(err error) error {
 	return status.Error(codes.Canceled, err.Error()) // the balancer has ended the call
 }
 
-// offersRoutes reports whether the worker takes relayed calls.
-func (r *runner) offersRoutes() bool { return slices.ContainsFunc(r.functions, method.IsRoute) }
+// takesRelayed reports whether the worker takes relayed calls: those of a route, or WebSockets.
+func (r *runner) takesRelayed() bool {
+	return r.pool.forwarding != nil || slices.ContainsFunc(r.functions, method.IsRoute)
+}
 
 // beginRelays gives an accepted session its relay, unless the worker needs none. Call it before the first assignment.
 func (r *runner) beginRelays(s *session) {
-	if r.offersRoutes() {
+	if r.takesRelayed() {
 		s.relays = relay.NewMux(relay.Options{Wake: r.pool.signal, MaxMessage: s.limits.message})
 		r.pool.relays.Store(s.relays)
 	}

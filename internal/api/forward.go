@@ -12,14 +12,6 @@ import (
 	"reparto/internal/wire/forward"
 )
 
-// forwardTimeout is the default time limit of a forwarded request. That of other calls would cut long answers.
-const forwardTimeout = time.Hour
-
-// ForwardTimeout returns the time limit of a forwarded request that sets none.
-func (s *Tasks) ForwardTimeout() time.Duration {
-	return min(max(forwardTimeout, s.limits.DefaultTimeout), s.limits.MaxTimeout)
-}
-
 // IsForwarded reports whether requests for a function may wait for an HTTP server: workers forward it, or did within
 // Options.RememberMethods, or an operator expects some. No worker may offer it as an ordinary function.
 func (s *Tasks) IsForwarded(function string) bool {

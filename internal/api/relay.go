@@ -29,10 +29,12 @@ const (
 // They may block, and must fail once the border has ended the call.
 type RelayCaller interface {
 	// Recv returns the next request message, or io.EOF after the last one. At any other error, the border must end the
-	// call's context.
+	// call's context. Without a Window, the message need only be valid until the next Recv.
 	Recv() ([]byte, error)
-	SendHeader(metadata.MD) error
+	// SendHead gets the worker's HEAD, which the border must check.
+	SendHead(head []byte) error
 	// Send blocks for as long as the connection holds more than RelayBatchBytes, even beyond the end of the call.
+	// io.EOF ends the call as if the answer were whole.
 	Send(message []byte) error
 }
 
@@ -92,8 +94,8 @@ func (s *Tasks) RelayMethod(ctx context.Context, m *RelayedMethod) error {
 	}
 	defer held.Release()
 	r := s.newRelayedCall(c, m)
-	c.relay = r
-	err = r.finish(s.submitAnd(ctx, c, 0, r.await))
+	defer r.close()
+	err = r.status(s.submitAnd(ctx, c, 0, r.await))
 	m.Trailer = method.Decode(c.o.Metadata, method.Trailer)
 	return err
 }

@@ -11,7 +11,6 @@ import (
 
 	"reparto/gen/reason"
 	"reparto/internal/engine/output"
-	"reparto/internal/wire/method"
 	"reparto/internal/wire/relay"
 )
 
@@ -19,7 +18,7 @@ import (
 // has ended.
 const verdictMargin = time.Second
 
-// relayedCall is one call of RelayMethod. Its goroutine waits for the verdict, while two others pass messages on.
+// relayedCall is one call of RelayMethod, or one WebSocket. Its goroutine waits for the verdict, while two others pass messages on.
 // These may outlast it, so they must not use the call, which a pool reuses.
 type relayedCall struct {
 	c       *call
@@ -31,17 +30,19 @@ type relayedCall struct {
 	reconnectWindow time.Duration
 	opened          chan *relay.Conn // gets the worker's end, at most once
 
-	// Only the goroutine of RelayMethod uses the rest.
+	// Only the goroutine that waits for the verdict uses the rest.
 	worker   *relay.Conn // nil until it is opened
 	isCutOff bool        // see dispatch.PieceWaiter
 }
 
+// newRelayedCall makes c a relayed call. The caller must close the result.
 func (s *Tasks) newRelayedCall(c *call, m *RelayedMethod) *relayedCall {
 	owner := c.batch[0].Task.Owner
-	return &relayedCall{
+	c.relay = &relayedCall{
 		c: c, m: m, backlog: s.relays.Open(owner), early: s.earlyBudget.open(owner, m), began: time.Now(),
 		reconnectWindow: max(s.limits.ReconnectWindow, 0), opened: make(chan *relay.Conn, 1),
 	}
+	return c.relay
 }
 
 // await relays the call until it has a verdict. It is the await of submitAnd.
@@ -106,28 +107,37 @@ func (r *relayedCall) hasLostWorker() bool {
 	return r.worker != nil && errors.Is(r.worker.Err(), relay.ErrSessionEnded)
 }
 
-// finish frees the call, and returns its status. err is the result of submitAnd.
-func (r *relayedCall) finish(err error) error {
-	defer r.backlog.Close()
-	defer r.early.release()
+// hasOpened reports whether the worker has opened the call. Call it after submitAnd has returned.
+func (r *relayedCall) hasOpened() bool {
 	select {
 	case r.worker = <-r.opened:
 	default:
 	}
-	failure := r.c.o.Failure
-	switch {
+	return r.worker != nil
+}
+
+// status returns the error for the caller. err is the result of submitAnd.
+func (r *relayedCall) status(err error) error {
+	switch failure := r.c.o.Failure; {
 	case err != nil:
-	case r.hasLostWorker():
-		err = brokenRelay(relay.ErrSessionEnded)
+		return err
+	case r.hasOpened() && r.hasLostWorker():
+		return brokenRelay(relay.ErrSessionEnded)
 	case failure != nil:
-		err = methodError(failure)
+		return methodError(failure)
 	case !r.isWhole():
-		err = brokenRelay(errors.New("the worker has reported a success before its messages were passed on"))
+		return brokenRelay(errors.New("the worker has reported a success before its messages were passed on"))
 	}
-	if r.worker != nil {
+	return nil
+}
+
+// close frees the call. Call it after submitAnd has returned.
+func (r *relayedCall) close() {
+	if r.hasOpened() {
 		r.worker.Close(errCallEnded)
 	}
-	return err
+	r.early.release()
+	r.backlog.Close()
 }
 
 var errCallEnded = errors.New("the call has ended")
@@ -188,9 +198,12 @@ func passResponses(worker *relay.Conn, caller RelayCaller, backlog *output.Relay
 		case kind == relay.Data:
 			err = passMessage(data, caller, backlog)
 		case isFirst:
-			err = passHeader(data, caller)
+			err = caller.SendHead(data)
 		default:
 			err = errors.New("the worker has sent a head that is not its first frame")
+		}
+		if errors.Is(err, io.EOF) {
+			return nil
 		}
 		if err != nil {
 			return err
@@ -204,12 +217,4 @@ func passMessage(message []byte, caller RelayCaller, backlog *output.RelayBacklo
 	}
 	defer backlog.Unpin()
 	return caller.Send(message)
-}
-
-func passHeader(head []byte, caller RelayCaller) error {
-	header, err := method.DecodeHead(head)
-	if err != nil {
-		return err
-	}
-	return caller.SendHeader(header)
 }

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"reparto/internal/wire/netaddr"
 )
 
 // Limits of sign-ins within a minute.
@@ -23,21 +25,12 @@ type visitor struct{ peer, forwarded netip.Addr }
 // visitorOf reads X-Forwarded-For only from private addresses and Unix sockets, and only the entry
 // that the nearest proxy has added.
 func visitorOf(r *http.Request) visitor {
-	v := visitor{peer: addressOf(r.RemoteAddr)}
+	v := visitor{peer: netaddr.IP(r.RemoteAddr)}
 	if v.peer.IsPrivate() || !v.peer.IsGlobalUnicast() {
 		all := strings.Join(r.Header.Values("X-Forwarded-For"), ",")
-		v.forwarded = addressOf(strings.TrimSpace(all[strings.LastIndexByte(all, ',')+1:]))
+		v.forwarded = netaddr.IP(strings.TrimSpace(all[strings.LastIndexByte(all, ',')+1:]))
 	}
 	return v
-}
-
-// addressOf parses an address with or without a port. It returns zero for any other text.
-func addressOf(text string) netip.Addr {
-	a, _ := netip.ParseAddr(text)
-	if withPort, err := netip.ParseAddrPort(text); err == nil {
-		a = withPort.Addr()
-	}
-	return a.Unmap().WithZone("")
 }
 
 // attempts counts the attempts to sign in since minute.

@@ -82,6 +82,9 @@ func (s *Server) AwaitResponses(ctx context.Context) {
 	}
 }
 
+// Draining is closed when Drain or Close is called.
+func (s *Server) Draining() <-chan struct{} { return s.events.draining }
+
 // IsDraining reports whether Drain or Close has been called.
 func (s *Server) IsDraining() bool { return isClosed(s.events.draining) }
 

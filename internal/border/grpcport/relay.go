@@ -15,6 +15,7 @@ import (
 	"reparto/internal/api/admission"
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/wire"
+	"reparto/internal/wire/method"
 	"reparto/internal/wire/relay"
 )
 
@@ -43,6 +44,14 @@ func (c *relayCaller) Recv() ([]byte, error) {
 	var message wire.Raw
 	err := c.RecvMsg(&message)
 	return message, err
+}
+
+func (c *relayCaller) SendHead(head []byte) error {
+	header, err := method.DecodeHead(head)
+	if err != nil {
+		return err
+	}
+	return c.SendHeader(header)
 }
 
 // Send does not wait for each small message, so that gRPC can write several at once. gRPC frees them in order.

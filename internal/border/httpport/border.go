@@ -36,6 +36,11 @@ type Options struct {
 	Origins []string
 	// Hosts are further names by which clients reach the port; see Border.Protect.
 	Hosts []string
+	// Proxies may name the caller of a forwarded request. Default: none.
+	Proxies Proxies
+	// Draining and DrainTimeout end WebSockets, as in api.RelayedMethod. Default: never.
+	Draining     <-chan struct{}
+	DrainTimeout time.Duration
 	// CheckHost makes Protect check the Host header. It is needed unless callers are
 	// identified.
 	CheckHost bool
@@ -116,8 +121,8 @@ func New(s *api.Services, o Options) *Border {
 	b.gzip = limitedGzip{Compressor: connectgzip.New(), all: &b.bodies, most: int64(b.maxMessage)}
 	b.addRPCs()
 	b.addRoutes()
-	b.own = b.newGate(b.withMethods(), http.MethodGet, http.MethodPost)
-	b.servers = b.newGate(http.HandlerFunc(b.forward), forward.Methods...)
+	b.own = b.newGate(b.withMethods(), b.corsFor(http.MethodGet, http.MethodPost))
+	b.servers = b.newGate(http.HandlerFunc(b.forward), withCookies(b.corsFor(forward.Methods...)))
 	for _, origin := range o.Origins {
 		_ = b.origins.AddTrustedOrigin(origin) // CheckOrigins has accepted it
 	}
@@ -129,24 +134,12 @@ type gate struct {
 	open, drained http.Handler
 }
 
-func (b *Border) newGate(open http.Handler, methods ...string) gate {
+func (b *Border) newGate(open http.Handler, o cors.Options) gate {
 	drained := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Retry-After", "1")
 		b.refuse(w, r, draining)
 	})
-	return gate{b.AllowOrigins(open, methods...), b.AllowOrigins(drained, methods...)}
-}
-
-// AllowOrigins lets the pages of Options.Origins use a handler with these methods (CORS).
-func (b *Border) AllowOrigins(next http.Handler, methods ...string) http.Handler {
-	if len(b.o.Origins) == 0 { // cors would allow all
-		return next
-	}
-	return cors.New(cors.Options{
-		AllowedOrigins: b.o.Origins, AllowedMethods: methods, AllowedHeaders: []string{"*"},
-		ExposedHeaders: []string{"*"}, // services of workers choose their own
-		MaxAge:         7200, AllowPrivateNetwork: true,
-	}).Handler(next)
+	return gate{withCORS(open, o), withCORS(drained, o)}
 }
 
 // Prefixes returns the paths that the Border serves, each with all paths below it.

@@ -55,10 +55,16 @@ func (b *Border) check(r *http.Request) error {
 
 // knownOrigin reports whether a request has no effects, or comes from no page of another site.
 func (b *Border) knownOrigin(r *http.Request) bool {
-	if r.Pattern == forwardRoute && r.Method != http.MethodOptions { // at a worker's server, even a GET may have effects
+	endsAtBalancer := isPreflight(r) && len(b.o.Origins) > 0
+	if r.Pattern == forwardRoute && !endsAtBalancer { // at a worker's server, even a GET may have effects
 		r = &http.Request{Method: http.MethodPost, URL: r.URL, Host: r.Host, Header: r.Header}
 	}
 	return b.origins.Check(r) == nil
+}
+
+// isPreflight reports whether a browser asks if a page may make a request (CORS).
+func isPreflight(r *http.Request) bool {
+	return r.Method == http.MethodOptions && r.Header.Get("Access-Control-Request-Method") != ""
 }
 
 // hostname returns a Host header without its port, in its normal form.

@@ -21,8 +21,11 @@ func (a addresses) public() forward.Public {
 	return forward.Public{Function: a.server.Function, Origin: a.request.Origin}
 }
 
-// announce sets the headers by which the server can write its public address into a body.
+// announce sets the headers by which the server knows its caller, and can write its public address into a body.
 func (a addresses) announce(h http.Header) {
+	if a.request.Caller.IsValid() {
+		h.Set("X-Forwarded-For", a.request.Caller.String())
+	}
 	h.Set("X-Forwarded-Prefix", a.server.Function)
 	if scheme, host, isKnown := strings.Cut(a.request.Origin, "://"); isKnown {
 		h.Set("X-Forwarded-Proto", scheme)

@@ -42,6 +42,11 @@ func (c *serverConn) Write(data []byte) (int, error) {
 	return len(data), nil
 }
 
+// closeWrite tells the server that no more bytes follow. TCP, TLS and Unix sockets all can.
+func (c *serverConn) closeWrite() {
+	_ = c.Conn.(interface{ CloseWrite() error }).CloseWrite() // fails if the connection has ended
+}
+
 // largeWrite is how much of a request's body is written at once.
 const largeWrite = 128 << 10
 

@@ -3,10 +3,13 @@ package forwarder
 import (
 	"errors"
 	"fmt"
+	"net/http"
 	"net/url"
 	"strconv"
 	"strings"
 	"unicode"
+
+	"golang.org/x/net/http/httpguts"
 
 	"reparto/internal/wire/forward"
 )
@@ -95,5 +98,28 @@ func (s *Server) SetHealthPath(path string) error {
 		return errors.New("invalid path: give one that begins with a slash, such as /health; the host is that of --forward")
 	}
 	s.health = health
+	return nil
+}
+
+// AddSession names a place where the server's responses have the ID of a session: HEADER, or cookie:NAME.
+func (s *Server) AddSession(place string) error {
+	kind, name, hasKind := strings.Cut(place, ":")
+	if !hasKind {
+		kind, name = "header", place
+	}
+	kind, name = strings.ToLower(strings.TrimSpace(kind)), strings.TrimSpace(name)
+	header := http.CanonicalHeaderKey(name)
+	switch {
+	case !httpguts.ValidHeaderFieldName(name) || kind != "header" && kind != "cookie":
+		return fmt.Errorf("invalid name %.128q: give a header such as X-Session-Id, or a cookie as in cookie:connect.sid", place)
+	case kind == "cookie":
+		s.sessions.Cookies = append(s.sessions.Cookies, name)
+	case header == "Cookie" || header == "Set-Cookie":
+		return errors.New("the cookie's name is missing: give it as in cookie:connect.sid")
+	case !forward.PassesBothWays(name):
+		return fmt.Errorf("no header %.128q passes the balancer: if that is a cookie, give cookie:%.128s", name, name)
+	default:
+		s.sessions.Headers = append(s.sessions.Headers, header)
+	}
 	return nil
 }

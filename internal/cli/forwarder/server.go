@@ -23,15 +23,18 @@ import (
 type Server struct {
 	// Function is the name under which the worker offers the server.
 	Function string
+	// WorkerID is the ID under which the worker registers. The sessions of the server stay at the worker with this ID.
+	WorkerID string
 	// Token returns the bearer token for each request. nil: none.
 	Token func() string
 	// KeepAlive lets a connection serve further requests. If the server closes one without notice, a request fails,
 	// or runs twice if http.Transport takes it for idempotent.
 	KeepAlive bool
 
-	base   *url.URL
-	socket string   // the path of a Unix socket; empty for TCP
-	health *url.URL // see SetHealthPath; nil without it
+	base     *url.URL
+	socket   string   // the path of a Unix socket; empty for TCP
+	health   *url.URL // see SetHealthPath; nil without it
+	sessions forward.Sessions
 }
 
 // Serve calls run when the server is ready for the first time, and watches the server until run returns. run must
@@ -39,7 +42,7 @@ type Server struct {
 func (s *Server) Serve(ctx context.Context, log *slog.Logger, run func(context.Context, worker.Handlers) error) error {
 	h := handler{
 		server: s, log: log, transport: s.newTransport(s.KeepAlive), fresh: s.newTransport(false),
-		monitor: s.newMonitor(s.newTransport(false), log),
+		tag: forward.TagOf(s.WorkerID), monitor: s.newMonitor(s.newTransport(false), log),
 		dropped: forward.NewDropped(log, "a header of the server is not passed on to callers"),
 	}
 	defer h.transport.CloseIdleConnections()

@@ -37,6 +37,8 @@ type balancer struct {
 	workerToken string
 	// keepsConnections gives them --forward-keep-alive.
 	keepsConnections bool
+	// sessions are their arguments of --forward-session.
+	sessions []string
 }
 
 func startBalancer(t *testing.T, o server.Options) *balancer {
@@ -112,17 +114,29 @@ func (b *balancer) serve(handle http.HandlerFunc) (*httptest.Server, *testkit.Ou
 // startWorker runs what reparto-worker --forward llm=URL does, and returns its log.
 func (b *balancer) startWorker(conn *grpc.ClientConn, url string, o worker.Options) *testkit.Output {
 	b.t.Helper()
+	log, _ := b.runWorker(conn, url, o)
+	return log
+}
+
+// runWorker is like startWorker, and also returns a function that stops the worker.
+func (b *balancer) runWorker(conn *grpc.ClientConn, url string, o worker.Options) (_ *testkit.Output, stop func() error) {
+	b.t.Helper()
 	s, err := forwarder.Parse("llm=" + url)
 	if err != nil {
 		b.t.Fatal(err)
 	}
-	s.KeepAlive = b.keepsConnections
+	s.KeepAlive, s.WorkerID = b.keepsConnections, o.ID
+	for _, place := range b.sessions {
+		if err := s.AddSession(place); err != nil {
+			b.t.Fatal(err)
+		}
+	}
 	log := new(testkit.Output)
 	o.Log = log.Logger(slog.LevelInfo)
 	if o.DrainTimeout == 0 {
 		o.DrainTimeout = time.Second
 	}
-	testkit.Background(b.t, func(ctx context.Context) error {
+	stop = testkit.Background(b.t, func(ctx context.Context) error {
 		if b.workerToken != "" {
 			ctx = metadata.AppendToOutgoingContext(ctx, "authorization", "Bearer "+b.workerToken)
 		}
@@ -133,7 +147,7 @@ func (b *balancer) startWorker(conn *grpc.ClientConn, url string, o worker.Optio
 			b.t.Logf("the worker's log:\n%s", log)
 		}
 	})
-	return log
+	return log, stop
 }
 
 // offer runs a worker with its own handler for /http/llm, and waits until it is registered.

@@ -60,9 +60,13 @@ func TestRequest_Wrong_IsRefusedWithAMessageForOpenAIClients(t *testing.T) {
 		{read(b.raw("PUT /http/llm/ HTTP/1.1\r\nContent-Length: 4000000")), 413, "PAYLOAD_TOO_LARGE"},
 		{b.do("GET", "/http/other/models", ""), 503, "NO_WORKER"},
 		{b.do("TRACE", "/http/llm/", ""), 501, "UNKNOWN_METHOD"},
-		{b.do("OPTIONS", "/http/llm/", ""), 501, "UNKNOWN_METHOD"},
-		{b.do("GET", "/http/llm/", "", "Connection: Upgrade", "Upgrade: WebSocket"), 501, "HEADER"},
-		{b.do("GET", "/http/llm/", "", "Sec-WebSocket-Key: a"), 501, "HEADER"},
+		{b.do("OPTIONS", "/http/llm/", "", "Origin: https://other.test", "Access-Control-Request-Method: PUT"), 403, "ORIGIN_NOT_ALLOWED"},
+		{b.do("OPTIONS", "/http/llm/", "", "Origin: https://other.test"), 403, "ORIGIN_NOT_ALLOWED"},
+		{b.do("POST", "/http/llm/", "", "Connection: Upgrade", "Upgrade: WebSocket"), 400, "HEADER"},
+		{b.do("GET", "/http/llm/", "body", "Connection: Upgrade", "Upgrade: WebSocket"), 400, "HEADER"},
+		{read(b.raw("GET /http/llm/ HTTP/1.0\r\nUpgrade: websocket")), 400, "HEADER"},
+		{b.do("GET", "/http/llm/", "", "Sec-WebSocket-Key: a"), 400, "HEADER"},
+		{b.do("GET", "/http/llm/", "", "Upgrade: websocket", "Origin: https://other.test"), 403, "ORIGIN_NOT_ALLOWED"},
 		{b.do("GET", "/http/llm/", "", "X-Large: "+strings.Repeat("a", 16<<10)), 431, "METADATA_TOO_LARGE"},
 		{b.do("GET", "/http/llm/", "", "Sec-Fetch-Site: same-site"), 403, "ORIGIN_NOT_ALLOWED"},
 		{b.do("HEAD", "/http/llm/", "", "Origin: https://other.test"), 403, ""},
@@ -79,18 +83,18 @@ func TestRequest_Wrong_IsRefusedWithAMessageForOpenAIClients(t *testing.T) {
 	}
 }
 
-func TestAnswer_WithACookie_PassesWithoutAndIsLoggedOnce(t *testing.T) {
+func TestAnswer_WithADangerousHeader_PassesWithoutAndIsLoggedOnce(t *testing.T) {
 	b := startBalancer(t, server.Options{HTTP: server.HTTP{Origins: []string{"https://app.test"}}})
 	_, log := b.serve(func(w http.ResponseWriter, _ *http.Request) {
-		w.Header().Set("Set-Cookie", "a=b")
+		w.Header().Set("Set-Cookie", "a=b, console=c")
 		w.Header().Set("Access-Control-Allow-Origin", "*")
-		w.Header().Set("Mcp-Session-Id", "7")
+		w.Header().Set("X-Request-Id", "7")
 		w.Header().Set("Vary", "Accept")
 	})
 	for range 2 {
 		got := b.do("GET", "/http/llm/", "").header
 		forbidden := got.Get("Set-Cookie") + got.Get("Access-Control-Allow-Origin")
-		passed := fmt.Sprint(got["Mcp-Session-Id"], got["Vary"], got["Content-Security-Policy"])
+		passed := fmt.Sprint(got["X-Request-Id"], got["Vary"], got["Content-Security-Policy"])
 		if forbidden != "" || passed != "[7] [Origin Accept] [sandbox; default-src 'none']" {
 			t.Errorf("the headers are %v", got)
 		}

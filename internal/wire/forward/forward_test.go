@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net/http"
+	"net/netip"
 	"net/url"
 	"reflect"
 	"regexp"
@@ -33,14 +34,14 @@ func TestCheckPath(t *testing.T) {
 
 func TestRequest_EncodedAndDecoded_KeepsEachByte(t *testing.T) {
 	sent := Request{Method: "PATCH", Path: "/a%2fb|c", Query: "x=%zz;y=<1>", Origin: "https://[::1]:8443", Header: http.Header{
-		"X-Name": {"Jos\xe9", "José", "a\tb", ""},
-	}}
+		"X-Name": {"Jos\xe9", "José", "a\tb", ""}, "Sec-Websocket-Key": {"a"},
+	}, Caller: netip.MustParseAddr("2001:db8::1"), Tag: TagOf("a"), IsHandshake: true}
 	metadata, err := sent.Encode(nil)
 	if err != nil {
 		t.Fatal(err)
 	}
 	if got, err := DecodeRequest(metadata); err != nil || !reflect.DeepEqual(got, sent) {
-		t.Errorf("got %+q, %v; want %+q", got, err, sent)
+		t.Errorf("got %+v, %v; want %+v", got, err, sent)
 	}
 }
 
@@ -69,7 +70,7 @@ func TestDecodeRequest_InvalidMetadata_IsRefused(t *testing.T) {
 
 func TestDecodeRequest_Headers_OnlyHarmlessOnesPass(t *testing.T) {
 	all := http.Header{"connection": {"close, X-One", "x-two"}, "accept": {"*/*"}}
-	for name := range strings.FieldsSeq(`Reparto-Authorization Proxy-Authorization Cookie Origin Referer Expect Host Content-Length
+	for name := range strings.FieldsSeq(`Reparto-Authorization Proxy-Authorization Cookie2 Sec-WebSocket-Key Origin Referer Expect Host Content-Length
 		Transfer-Encoding TE Trailer Upgrade Keep-Alive Forwarded Via X-Forwarded-For X-Real-IP X-Original-URL X-Rewrite-URL
 		X-HTTP-Method-Override X-Auth-Request-Access-Token Proxy Reparto-Principal Reparto_Principal Reparto.Principal X_Any
 		Sec-Fetch-Site X-One X-Two A:B`) {
@@ -169,6 +170,9 @@ func TestBodyLength_ResponseWithoutABody_IgnoresTheDeclaredLength(t *testing.T) 
 // FuzzDecodeHead: whatever a worker emits, the response has no header with which a server could act as the console.
 func FuzzDecodeHead(f *testing.F) {
 	f.Add("Set-Cookie", "a=b", "X-Request-Id", "7")
+	for _, cookie := range hostileCookies {
+		f.Add("Set-Cookie", cookie, "set-cookie", "b=c")
+	}
 	f.Add("content-type", "text/html", "Content-Type", "text/javascript")
 	f.Add("x-accel-redirect", "/console/", "Content-Security-Policy", "default-src *")
 	f.Add("X-A", "1\r\nSet-Cookie: a=b", "X-A\r\nLocation", "/")
@@ -180,15 +184,19 @@ func FuzzDecodeHead(f *testing.F) {
 		if err != nil {
 			return
 		}
-		var written strings.Builder
-		if err := head.Header.Write(&written); err != nil {
-			t.Fatal(err)
-		}
 		for _, address := range append(head.Header["Location"], head.Header["Content-Location"]...) {
 			wantNoOtherPath(t, address)
 		}
 		for _, found := range regexp.MustCompile(`(?:^|, )<([^>]*)>`).FindAllStringSubmatch(head.Header.Get("Link"), 1) {
 			wantNoOtherPath(t, found[1])
+		}
+		for _, cookie := range head.Header["Set-Cookie"] {
+			wantScoped(t, cookie)
+		}
+		delete(head.Header, "Set-Cookie")
+		var written strings.Builder
+		if err := head.Header.Write(&written); err != nil {
+			t.Fatal(err)
 		}
 		fixed := map[string]int{
 			"content-security-policy: sandbox; default-src 'none'": 0, "x-content-type-options: nosniff": 0,

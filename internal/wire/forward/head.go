@@ -17,10 +17,18 @@ type Head struct {
 
 // Encode returns the piece for the head. Map its addresses first. The error may be an *AddressError.
 func (h Head) Encode(p Public, dropped *Dropped) ([]byte, error) {
+	if err := h.checkFinal(); err != nil {
+		return nil, err
+	}
+	return h.encode(p, dropped)
+}
+
+func (h Head) encode(p Public, dropped *Dropped) ([]byte, error) {
 	h, err := h.checked(p, dropped)
 	if err != nil {
 		return nil, err
 	}
+	noteInvalidCookies(p.Function, h.Header, dropped)
 	h.Header = toText(h.Header)
 	return marshal(h), nil
 }
@@ -28,15 +36,11 @@ func (h Head) Encode(p Public, dropped *Dropped) ([]byte, error) {
 // DecodeHead returns the head that may be sent to a caller for this piece. Its headers keep a browser from giving the
 // body the rights of the console's origin, and a proxy from storing it or holding it back.
 func DecodeHead(piece []byte, p Public) (Head, error) {
-	var h Head
-	if json.Unmarshal(piece, &h) != nil {
-		return Head{}, errors.New("the first piece is not a status and headers in JSON")
+	h, err := decodeHead(piece, p)
+	if err == nil {
+		err = h.checkFinal()
 	}
-	var err error
-	if h.Header, err = fromText(h.Header); err != nil {
-		return Head{}, err
-	}
-	if h, err = h.checked(p, nil); err != nil {
+	if err != nil {
 		return Head{}, err
 	}
 	kinds := strings.Join(h.Header["Content-Type"], ",")
@@ -50,11 +54,33 @@ func DecodeHead(piece []byte, p Public) (Head, error) {
 	return h, nil
 }
 
+// decodeHead reverses encode, and scopes the cookies.
+func decodeHead(piece []byte, p Public) (Head, error) {
+	var h Head
+	if json.Unmarshal(piece, &h) != nil {
+		return Head{}, errors.New("the first piece is not a status and headers in JSON")
+	}
+	var err error
+	if h.Header, err = fromText(h.Header); err != nil {
+		return Head{}, err
+	}
+	if h, err = h.checked(p, nil); err != nil {
+		return Head{}, err
+	}
+	scopeCookies(p.Function, h.Header)
+	return h, nil
+}
+
+// checkFinal returns an error unless a body may follow the head's status.
+func (h Head) checkFinal() error {
+	if h.Status < http.StatusOK || h.Status > 599 {
+		return fmt.Errorf("the status is %d, and not from 200 to 599", h.Status)
+	}
+	return nil
+}
+
 // checked returns the head with the headers that a caller may see.
 func (h Head) checked(p Public, dropped *Dropped) (Head, error) {
-	if h.Status < http.StatusOK || h.Status > 599 {
-		return Head{}, fmt.Errorf("the status is %d, and not from 200 to 599", h.Status)
-	}
 	h.Header = filter(h.Header, passesOut, dropped)
 	if err := h.checkAddresses(p, dropped); err != nil {
 		return Head{}, err

@@ -17,10 +17,11 @@ func isOfConnection(name string) bool {
 	return false
 }
 
-// passesIn reports whether a header of a request may reach the server. name is in lower case.
+// passesIn reports whether a header of a request may reach the server. name is in lower case. Cookie passes, since
+// HeadersFor has chosen the cookies.
 func passesIn(name string) bool {
 	switch name {
-	case "cookie", "cookie2", "origin", "referer": // they are meant for the balancer
+	case "cookie2", "origin", "referer": // they are meant for the balancer
 		return false
 	case "forwarded", "via", "proxy", "x-forwarded", "x-real-ip", "x-client-ip", "x-cluster-client-ip", "true-client-ip",
 		"cf-connecting-ip", "x-host", "x-rewrite-url", "x-method-override": // a server may trust them as a proxy's
@@ -33,12 +34,22 @@ func passesIn(name string) bool {
 }
 
 // passesOut reports whether a header of a response may reach the caller. name is in lower case.
+// Set-Cookie passes, since DecodeHead scopes each cookie.
 func passesOut(name string) bool {
+	if name == "set-cookie" || isOfHandshake(name) {
+		return true
+	}
 	if !consistsOf(name, "-_.") {
 		return false
 	}
 	name = strings.ReplaceAll(strings.ReplaceAll(name, "_", "-"), ".", "-") // as a gateway of the CGI kind would
 	return !commandsProxy(name) && !actsOnOrigin(name) && !strings.HasPrefix(name, "reparto-")
+}
+
+// PassesBothWays reports whether a caller can get a header from a server, and send it back.
+func PassesBothWays(name string) bool {
+	name = strings.ToLower(name)
+	return !isOfConnection(name) && passesOut(name) && passesIn(name)
 }
 
 // commandsProxy reports whether a header of a response is meant for a proxy or a cache before the balancer.

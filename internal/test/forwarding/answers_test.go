@@ -152,7 +152,7 @@ func TestAnswer_HeadAbove16KiB_Is502(t *testing.T) {
 		w.Header().Set(r.URL.RawQuery, strings.Repeat("a", 17<<10))
 	})
 	b.do("GET", "/http/llm/?X-Large", "").want(t, 502, "exceed 16 KiB")
-	b.do("GET", "/http/llm/?Set-Cookie", "").want(t, 200, "")
+	b.do("GET", "/http/llm/?Alt-Svc", "").want(t, 200, "")
 }
 
 func TestAnswer_InvalidPiecesOfAWorker_NeverLookWhole(t *testing.T) {

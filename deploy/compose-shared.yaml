@@ -168,8 +168,8 @@ configs:
           acl needs_store path_beg /reparto.v1.TaskService/ /reparto.v1.ScheduleService/ /reparto.v1.PayloadService/PrepareDownload
           acl submits path_beg /reparto.v1.TaskService/Submit /reparto.v1.TaskService/StreamCall
           acl streams path_end /SubmitStream /StreamCall /EnqueueStream /WatchTasks /ReadOutput
-          # The console counts failed sign-ins for each visitor.
-          http-request set-header X-Forwarded-For %[src] if { path /console/signin }
+          # For the console's sign-in, and with --http-proxies for the HTTP servers of workers.
+          http-request add-header X-Forwarded-For %[src] if !grpc
           http-request set-header X-Forwarded-Proto https if { ssl_fc }
           http-request return status 505 content-type text/plain string "use HTTP/1.1 for /http/" if !grpc { path_beg /http/ } { fc_http_major 2 }
           use_backend relay if !grpc
@@ -209,7 +209,10 @@ configs:
       backend relay_methods
           option http-server-close
           acl is_status res.hdr(grpc-status) -m found
-          http-response return status 200 hdr grpc-status %[res.fhdr(grpc-status)] hdr grpc-message %[res.fhdr(grpc-message)] hdr grpc-status-details-bin %[res.fhdr(grpc-status-details-bin)] if is_status { res.hdr(transfer-encoding) -m found }
+          http-response set-var(txn.status) res.fhdr(grpc-status)
+          http-response set-var(txn.message) res.fhdr(grpc-message)
+          http-response set-var(txn.details) res.fhdr(grpc-status-details-bin)
+          http-response return status 200 hdr grpc-status %[var(txn.status)] hdr grpc-message %[var(txn.message)] hdr grpc-status-details-bin %[var(txn.details)] if is_status { res.hdr(transfer-encoding) -m found }
           http-after-response set-header content-type application/grpc if is_status
           http-after-response del-header content-length
           server self 127.0.0.1:8078 no-check no-ssl

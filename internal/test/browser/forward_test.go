@@ -102,7 +102,7 @@ func TestForward_AnswersOfAServer_HaveNoRightsOfTheConsole(t *testing.T) {
 	got := w.await(`
 		localStorage.kept = "kept";
 		const {headers} = await fetch("/http/llm/headers");
-		return [headers.get("Mcp-Session-Id"), headers.get("Link"), document.cookie, localStorage.kept].join("|")`)
+		return [headers.get("Mcp-Session-Id").split("~")[1], headers.get("Link"), document.cookie, localStorage.kept].join("|")`)
 	if want := "7|</http/llm/page>; rel=next||kept"; got != want {
 		t.Errorf("the headers, the cookies and the storage are %s; want %s", got, want)
 	}

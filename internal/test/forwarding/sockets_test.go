@@ -3,6 +3,7 @@ package forwarding
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/rand"
 	"fmt"
@@ -205,6 +206,23 @@ func TestWebSocket_WorkerSendsNoValidHead_CallerGetsNoneOfItsBytes(t *testing.T)
 			b.do("GET", "/http/llm/a", "", "Connection: Upgrade", toWebSocket).want(t, 502, "STREAM_BROKEN")
 		})
 	}
+}
+
+func TestWebSocket_CallerLosesItsRight_IsClosed(t *testing.T) {
+	file, _ := writeAuth(t)
+	b := startBalancer(t, server.Options{Auth: file})
+	b.workerToken = "gpu"
+	accepted, _ := b.serveSockets()
+	b.do("GET", "/http/llm/a", "", "Connection: Upgrade", toWebSocket).want(t, 401, "NO_CREDENTIALS")
+	caller, atServer := b.connect(accepted, "Authorization: Bearer shop")
+	rights, err := os.ReadFile(file)
+	if err == nil {
+		err = os.WriteFile(file+".new", bytes.ReplaceAll(rights, []byte("submit: [/http/llm]"), []byte("submit: [sum]")), 0o600)
+	}
+	if err = cmp.Or(err, os.Rename(file+".new", file)); err != nil {
+		t.Fatal(err)
+	}
+	wantClosed(t, caller, atServer)
 }
 
 func wantClosed(t *testing.T, ends ...socket) {

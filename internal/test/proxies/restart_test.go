@@ -229,6 +229,18 @@ func (s *traffic) wantStatusOfUnknownMethod() {
 	}
 }
 
+// TestHAProxy_SkipsItsRuleForAnEarlyError_StatusStillArrives removes the rule that HAProxy 2.6 skips now and then.
+func TestHAProxy_SkipsItsRuleForAnEarlyError_StatusStillArrives(t *testing.T) {
+	testkit.Long(t)
+	t.Parallel()
+	testkit.Program(t, "haproxy")
+	s := startTraffic(t, func(t *testing.T, f *fleet) *proxy {
+		return startProxy(t, "haproxy", f.grpc[0], f.grpc[1], "http-response set-header content-length 0", "#")
+	})
+	s.awaitBoth()
+	s.wantStatusOfUnknownMethod()
+}
+
 // leave checks that a handler ends if its caller leaves.
 func (s *traffic) leave() {
 	for _, kind := range slices.Concat(s.kinds, s.plainKinds) {

@@ -28,6 +28,7 @@ const firstWorkerWait = 2 * time.Second
 // a store that ends with the process. The returned function closes the store within
 // o.StoreLimit. Call it after closing the dispatcher.
 func (s *Server) openStore(ctx context.Context, o *dispatch.Options) (closeStore func() error, err error) {
+	o.TagWait = o.WorkerWait // without firstWorkerWait: a request with a tag shows that workers have run before
 	if s.o.Cluster.Store != nil {
 		return s.share(s.o.Cluster.Store, o)
 	}

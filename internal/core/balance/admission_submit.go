@@ -28,6 +28,11 @@ func (s *State) Submit(now time.Time, t *task.Task) (_ Ref, joined bool, _ error
 	if s.draining && t.Parent() == nil { // a running task may need its child to come to an end
 		return Ref{}, false, ErrDraining
 	}
+	if t.Request.Has(task.Tagged) && !s.Tags.binds(t, now) {
+		untagged := *t
+		untagged.Untag()
+		return s.Submit(now, &untagged)
+	}
 	f := s.functions[t.Function]
 	if err := s.admission.keepFirst(f, t); err != nil {
 		return Ref{}, false, err
@@ -112,6 +117,9 @@ func (s *State) freeSession(f *function, t *task.Task) *Session {
 func (s *State) sessionInTurn(f *function, t *task.Task) *Session {
 	if f == nil || f.paused || f.loading {
 		return nil
+	}
+	if t.Request.Has(task.Tagged) {
+		return s.Tags.freeSession(t)
 	}
 	if f.ring.Selective() || t.BringsInputs() || t.Relayed {
 		return s.freeSessionFor(f, t, sizeOf(t))

@@ -18,7 +18,9 @@ func (s *State) Unassign(now time.Time, ses *Session, token uint64, pause time.D
 	e := a.entry
 	s.release(a)
 	if e != nil && e.current == a {
+		f := e.fn
 		s.requeueUnassigned(now, e, pause)
+		defer s.assignWaiting(now, f) // the session may take another task, or none
 	} else if e != nil {
 		e.removeLate(a)
 	}

@@ -18,6 +18,7 @@ import (
 type Bid struct {
 	Function   string
 	Owner, Key string // as in task.Task
+	WorkerTag  string // likewise
 	Priority   int
 	Durable    bool
 	Tasks      int
@@ -35,13 +36,17 @@ const (
 )
 
 // Bids describes the tasks that a remote session would get if it had free slots. The bids of one
-// function are adjacent, and so are those of one of its owners and of one of their keys.
+// function are adjacent, and so are those of one of its owners and of one of their keys. A bid for
+// tagged tasks is the first of its function.
 func (bd *Bidding) Bids(now time.Time, ses *Session) (bids []Bid) {
 	bd.watching = true
 	if ses.index < 0 || !ses.takesTasks() {
 		return nil
 	}
 	for _, o := range ses.offers {
+		if e := o.fn.nextTagged(ses); e != nil { // the next one is enough: its assignment renews the bids
+			bids = append(bids, bd.bidOf(now, &e.lane().queues[e.task.Priority-task.Urgent]))
+		}
 		queues := ses.acceptedQueues(o.fn)
 		if bd.core.withholdsDurables(o.fn) {
 			queues &^= durableQueues
@@ -84,6 +89,7 @@ func (bd *Bidding) bidOf(now time.Time, q *queue) Bid {
 	return Bid{
 		Function: t.Function, Owner: t.Owner, Key: t.Key, Priority: t.Priority, Durable: q.head.d != nil,
 		Tasks: q.len, Longest: waited(q.head), Shortest: waited(q.tail), PayloadBytes: q.head.size,
+		WorkerTag: t.WorkerTag(),
 	}
 }
 
@@ -102,7 +108,8 @@ type Bidding struct {
 
 // tasksWait records that tasks of f, which peers offer, may have begun to wait.
 func (bd *Bidding) tasksWait(f *function) {
-	if bd.watching && f.queue.first != nil {
+	hasReadyTasks := f.queue.first != nil || f.queue.targets != nil
+	if bd.watching && hasReadyTasks {
 		bd.watching, bd.hasChanged = false, true
 	}
 }

@@ -47,7 +47,7 @@ func (bd *Bidding) challenge(b *bidder, ses *Session, own *entry) (_ *openBid, b
 	}
 	return bd.bestBid(b, func(bid *openBid) bool {
 		owed := bd.core.submittedFirst() && bid.Durable && own.d == nil
-		return !owed && bid.needsTurns(own) && ring.Accepts(ses.MaxPayload, bid.PayloadBytes)
+		return !owed && bid.needsTurns(own) && ses.hasTag(bid.WorkerTag) && ring.Accepts(ses.MaxPayload, bid.PayloadBytes)
 	}), true
 }
 
@@ -121,9 +121,9 @@ func (b *bidder) earnTurns(own *entry) {
 		}
 		switch newOwner := last == nil || bid.Owner != last.Owner; {
 		case bid.Owner != h.name && newOwner:
-			earned += 1 / float64(q.owners)
+			earned += 1 / float64(max(q.owners, 1)) // a tagged task gives its owner no turn there
 		case bid.Owner == h.name && (newOwner || bid.Key != last.Key):
-			earned += float64(q.weight(bid.Key)) / float64(h.turns.weights)
+			earned += float64(q.weight(bid.Key)) / float64(max(h.turns.weights, 1))
 		}
 		last = bid
 	}

@@ -53,7 +53,7 @@ func (ho *Handovers) mayHandOver(now time.Time, e *entry) bool {
 }
 
 func (ho *Handovers) handoverAt(e *entry) time.Time {
-	if e.fn.ring.HasWorkers() {
+	if e.fn.ring.HasWorkers() && !e.isTagged() {
 		return e.due.Add(ho.core.opt.HandoverAfter)
 	}
 	return e.due

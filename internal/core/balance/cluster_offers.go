@@ -22,6 +22,8 @@ type Offer struct {
 	Pages      bool     // as in Registration
 	Repeats    bool     // as in Registration
 	Forwards   bool     // as in Registration
+	// Tag is as in Registration. A worker with a tag has an offer of its own.
+	Tag string
 	// Key identifies the offer in SetBids.
 	Key string
 	// Reserved counts the slots beside Free that only a task of that balancer may take.
@@ -44,6 +46,7 @@ type offerGroup struct {
 	exclusive  []string // likewise
 	capacity   ring.Capacity
 	forwards   bool
+	tag        string
 	sessions   int
 	available  int // sessions with a free slot
 	// Set by Offers: the sessions that take tasks, and their free slots.
@@ -51,10 +54,13 @@ type offerGroup struct {
 	offeredAs    string // likewise: its Offer.Key
 }
 
-func offerKey(functions, repeatable, exclusive []string, c ring.Capacity, forwards bool) string {
+func offerKey(functions, repeatable, exclusive []string, c ring.Capacity, forwards bool, tag string) string {
 	key := strconv.FormatInt(int64(c), 10) + " " + strings.Join(functions, " ") + "  " + strings.Join(repeatable, " ")
 	if len(exclusive) > 0 {
 		key += " !" + strings.Join(exclusive, " ")
+	}
+	if tag != "" {
+		key += " ~" + tag
 	}
 	if forwards {
 		return "forwards " + key
@@ -71,7 +77,7 @@ func sortedCopy(names []string) []string {
 
 func (o *offers) join(ses *Session) {
 	functions, repeatable, exclusive := sortedCopy(ses.Functions), sortedCopy(ses.Repeatable), sortedCopy(ses.Exclusive)
-	key := offerKey(functions, repeatable, exclusive, ses.capacity(), ses.Forwards)
+	key := offerKey(functions, repeatable, exclusive, ses.capacity(), ses.Forwards, ses.Tag)
 	g := o.groups[key]
 	if g == nil {
 		if o.groups == nil {
@@ -79,7 +85,7 @@ func (o *offers) join(ses *Session) {
 		}
 		g = &offerGroup{
 			all: o, key: key, functions: functions, repeatable: repeatable, exclusive: exclusive,
-			capacity: ses.capacity(), forwards: ses.Forwards,
+			capacity: ses.capacity(), forwards: ses.Forwards, tag: ses.Tag,
 		}
 		o.groups[key], o.changed = g, true
 	}
@@ -175,7 +181,7 @@ func (l *offerList) add(g *offerGroup, free int, isLeftOut func(function string)
 	if len(functions) < len(g.functions) {
 		repeatable = slices.DeleteFunc(slices.Clone(repeatable), isLeftOut)
 		exclusive = slices.DeleteFunc(slices.Clone(exclusive), isLeftOut)
-		key = offerKey(functions, repeatable, exclusive, g.capacity, g.forwards)
+		key = offerKey(functions, repeatable, exclusive, g.capacity, g.forwards, g.tag)
 	}
 	if i, same := l.places[key]; same { // the groups differ only in functions that are left out
 		l.all[i].Free += free
@@ -185,7 +191,7 @@ func (l *offerList) add(g *offerGroup, free int, isLeftOut func(function string)
 	l.all = append(l.all, Offer{
 		Functions: functions, Free: free, MaxPayload: g.capacity.Bytes(), Repeatable: repeatable, Exclusive: exclusive,
 		Notes: g.capacity.Inputs(), Saves: g.capacity.Saves(), Pages: g.capacity.Pages(), Key: key,
-		Repeats: g.capacity.Repeats(), Forwards: g.forwards,
+		Repeats: g.capacity.Repeats(), Forwards: g.forwards, Tag: g.tag,
 	})
 	return key
 }

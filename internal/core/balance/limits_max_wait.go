@@ -57,11 +57,13 @@ func (s *State) endLongWait(now time.Time, e *entry) {
 	switch {
 	case f.paused:
 		cure = "the function is paused"
+	case e.isTagged() && e.state == task.Queued:
+		cure = e.whyTaggedWaits()
 	case f.workersHavePaused():
 		cure = "its workers have paused"
 	case f.ring.Active() == 0:
 		cure = "no worker offers the function"
-	case f.lacksRelay():
+	case e.lacksRelay():
 		cure = f.relayProblem()
 	}
 	message := fmt.Sprintf("the call has not started within %v, the max-wait of function %s: %s", limit, f.name, cure)

@@ -90,7 +90,7 @@ func (s *fairQueue) limited() (n int) {
 		return s.len
 	}
 	for _, k := range s.activeKeys {
-		if k.classes == 0 && k.name != overflowKey {
+		if s.keyClosed(k) && k.name != overflowKey {
 			n += k.len
 		}
 	}

@@ -77,6 +77,9 @@ func (t *poolTroubles) callEnded(now time.Time, e *entry, outcome measure.CallOu
 		}
 		return
 	}
+	if e.lacksRelay() && e.state == task.Queued { // its error names the cause, and more workers would not help
+		return
+	}
 	t.refusals.Add(now, false)
 	if t.timeoutScore.add(timedOut) {
 		t.timeouts.prolong(now, e)

@@ -26,5 +26,17 @@ func (k *keyQueue) longestWait(now time.Time) (longest time.Duration) {
 			}
 		}
 	}
+	for _, l := range k.lanes() {
+		longest = max(longest, l.longestWait(now))
+	}
+	return longest
+}
+
+func (l *lane) longestWait(now time.Time) (longest time.Duration) {
+	for i := range l.queues {
+		if e := l.queues[i].head; e != nil {
+			longest = max(longest, now.Sub(clock.Later(e.accepted, e.due)))
+		}
+	}
 	return longest
 }

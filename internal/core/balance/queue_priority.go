@@ -34,6 +34,7 @@ type rareQueues struct {
 	// can have a key for each task.
 	restricted [6]*[priorities]queue
 	landmarks  landmarks
+	lanes      keyLanes
 }
 
 func (l *priorityQueues) ensureRare() *rareQueues {

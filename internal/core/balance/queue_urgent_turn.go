@@ -74,7 +74,7 @@ func (k *keyQueue) next(of queueSet, limit ring.Capacity) *entry {
 // next task of its function. If the urgent task is cold, urgentBeside asks for it and returns nil.
 func (s *State) urgentBeside(head *entry, ses *Session) *entry {
 	of := head.key.occupied & urgentQueues
-	if of == 0 {
+	if of == 0 || head.isTagged() { // a tagged head has already been compared with the urgent tasks of its key
 		return nil
 	}
 	if s.withholdsDurables(head.fn) || s.submittedFirst() && head.d == nil {

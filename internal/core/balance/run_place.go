@@ -54,7 +54,7 @@ func (s *State) useRunPlace(now time.Time, e *entry) {
 // e until the whole backlog of another function has begun.
 func (e *entry) standsFor(ses *Session) *entry {
 	run := e.fn.queue.oldestRun
-	if run == nil || run.key == e.key || run.key.classes == 0 {
+	if run == nil || e.isTagged() || run.key == e.key || run.key.classes == 0 {
 		return e
 	}
 	if next := run.key.head(ses.acceptedQueues(e.fn), ses.capacity()); next != nil && next.before(e) {

@@ -52,6 +52,9 @@ type Registration struct {
 	Liveness Liveness
 	// Forwards says that the worker passes the calls of its functions on to HTTP servers.
 	Forwards bool
+	// Tag is the task.Task.WorkerTag of the tasks that only this worker may run; empty: there are none. A remote session
+	// with a Tag stands for that one worker.
+	Tag string
 	// Node is the name of the balancer that offers these slots, for a remote session;
 	// empty for a worker. Slots is then how many it has free beside Running, and may be 0.
 	Node string

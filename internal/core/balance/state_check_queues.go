@@ -66,7 +66,7 @@ func (f *function) checkKey(k *keyQueue, ofOwner, all *backlog) error {
 		}
 		if err := q.check(func(e *entry) bool {
 			return (e.state == task.Queued || e.standsForShelf()) && e.fn == f && e.queueIndex() == i && e.key == k &&
-				e.task.Owner == k.owner.name && (e.task.Key == k.name || k.name == overflowKey)
+				!e.isTagged() && e.task.Owner == k.owner.name && (e.task.Key == k.name || k.name == overflowKey)
 		}); err != nil {
 			return err
 		}
@@ -81,6 +81,16 @@ func (f *function) checkKey(k *keyQueue, ofOwner, all *backlog) error {
 		}
 		if (q.head != nil) != (k.occupied>>i&1 == 1) {
 			return fmt.Errorf("queue %d is marked wrongly as occupied", i)
+		}
+	}
+	for _, l := range k.lanes() {
+		if err := l.check(f); err != nil {
+			return err
+		}
+		for e := range l.tasks {
+			for _, sum := range [...]*backlog{&own, ofOwner, all} {
+				sum.add(e, 1)
+			}
 		}
 	}
 	switch q := &f.queue; {

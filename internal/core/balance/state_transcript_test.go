@@ -24,13 +24,14 @@ var rewrite = flag.Bool("rewrite", false, "write what happens into testdata/*.tx
 // The facts (words in brackets may be left out):
 //
 //	options lost=3 tasks=… function-tasks=… kept-bytes=… fit-wait=5s backoff=…   first, for New
-//	join w1 [slots=1] [functions=a,b] [running=t1/1,…] [max=0] [text] [node=NAME]
+//	join w1 [slots=1] [functions=a,b] [running=t1/1,…] [max=0] [text] [node=NAME] [tag=TAG] [relays]
 //	submit t1 … [function=a] [own=CONTENT] [timeout=1m] [attempt-timeout=…] [attempts=3] [fail-fast] [bytes=0] [owner=…] [foreign=n]
+//	  [tag=TAG] [relayed] [priority=3] [key=…]
 //	result t1 from=w1 [attempt=n] [output=…] [fail=REASON] [retry] [after=…]
 //	offers · pause a · resume a
 //	slots w1 3 · return t1 … from=w1 · lost t1 from=w1 worker=NAME [counted]   of another balancer
 //	leave w1 · drain w1 · cancel t1 · stop t1 · tick 5s · expect-workers 5s · shutdown
-//	pause-worker w1 · resume-worker w1
+//	pause-worker w1 · resume-worker w1 · expect-tags 5s · away TAG quiet=1s · limit a [running=n] [key-running=n]
 func TestTranscripts_Replayed_MatchFiles(t *testing.T) {
 	matchTranscripts(t, "testdata/*.txt", func(t *testing.T) player {
 		return &transcript{
@@ -129,7 +130,7 @@ func words(args []string) (names []string, set map[string]string) {
 	set = map[string]string{}
 	for _, a := range args {
 		key, value, ok := strings.Cut(a, "=")
-		if ok || slices.Contains([]string{"fail-fast", "retry", "unheard", "broken", "text", "counted"}, key) {
+		if ok || slices.Contains([]string{"fail-fast", "retry", "unheard", "broken", "text", "counted", "relays", "relayed"}, key) {
 			set[key] = value
 		} else {
 			names = append(names, a)
@@ -198,6 +199,13 @@ func (p *transcript) fact(line []string) {
 		p.s.Tick(p.now)
 	case "expect-workers":
 		p.s.ExpectWorkers(p.now.Add(p.span(map[string]string{"": names[0]}, "", 0)))
+	case "expect-tags":
+		p.s.Tags.ExpectUntil(p.now.Add(p.span(map[string]string{"": names[0]}, "", 0)))
+	case "away":
+		p.s.Tags.AwaitAway(p.now, []AwayWorker{{Tag: names[0], Functions: []string{"a"}}}, p.span(set, "quiet", 0))
+	case "limit":
+		limits := task.FunctionLimits{MaxRunning: p.int(set, "running", 0), KeyMaxRunning: p.int(set, "key-running", 0)}
+		p.s.LimitFunction(p.now, names[0], limits)
 	case "shutdown":
 		p.s.Shutdown(p.now)
 	default:
@@ -209,6 +217,8 @@ func (p *transcript) join(name string, set map[string]string) {
 	r := Registration{WorkerID: name, Slots: p.int(set, "slots", 1), Functions: strings.Split(p.word(set, "functions", "a"), ",")}
 	r.MaxPayload, r.Node = p.int(set, "max", 0), set["node"]
 	_, r.Text = set["text"]
+	_, r.Relays = set["relays"]
+	r.Tag = set["tag"]
 	for _, claim := range strings.FieldsFunc(set["running"], func(c rune) bool { return c == ',' }) {
 		id, attempt, _ := strings.Cut(claim, "/")
 		n, _ := strconv.Atoi(attempt)
@@ -229,6 +239,11 @@ func (p *transcript) submit(name string, set map[string]string) {
 		MaxAttempts: p.int(set, "attempts", 3), FailFast: failFast, Owner: set["owner"],
 	}
 	in.Foreign = int32(p.int(set, "foreign", 0))
+	in.Priority, in.Key = p.int(set, "priority", 0), set["key"]
+	_, in.Relayed = set["relayed"]
+	if tag := set["tag"]; tag != "" {
+		setTag(in, tag)
+	}
 	in.Fingerprint = task.Fingerprint(content)
 	ref, err := p.s.submitAny(p.now, in)
 	if err != nil {
@@ -346,6 +361,9 @@ func (p *transcript) printState(out *strings.Builder) {
 					fmt.Fprintf(out, " %s", e.task.ID)
 				}
 			}
+		}
+		for _, tag := range slices.Sorted(maps.Keys(f.queue.targets)) {
+			fmt.Fprintf(out, " (for %s: %s)", tag, strings.Join(waitingFor(f.queue.targets[tag]), " "))
 		}
 		fmt.Fprintln(out)
 	}

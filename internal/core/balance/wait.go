@@ -14,6 +14,7 @@ import (
 //   - a gate, while its key or its function is at a limit
 //   - its turn, also behind cold tasks that are yet to be read
 //   - a free session that accepts it, which is not any session if it is big or a suspect (State.match)
+//   - the one worker that its tag names (Tags)
 //
 // setWaits fills the set, and leaveState empties it. A feature begins its wait with waitFor or addWait, and ends it
 // with endWait. Only waitFor always causes a write; a feature that changes the task's data calls Writes.touch.
@@ -97,6 +98,7 @@ func (s *State) becomeQueued(e *entry, place queuePlacement) {
 	s.counts.addQueued(e, 1)
 	s.setTimer(e)
 	switch {
+	case e.isTagged() && s.Tags.enqueue(e):
 	case place == givenBack:
 		e.fn.queue.giveBack(e)
 	case place == byRank:

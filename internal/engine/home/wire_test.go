@@ -95,6 +95,7 @@ func TestWire_EveryFieldOfToday_IsSent(t *testing.T) {
 	all.Task.Stream = task.NoStream                          // a function with a home refuses any other
 	// The function of a gRPC method or a route has no home.
 	all.Task.HasMethodLimit, all.Task.Relayed, all.Task.HasNoTimeLimit = false, false, false
+	all.Task.Request = 0 // only a call that streams has any
 	sent := wireTaskOf(&all.Task)
 	if got := sent.task(); !reflect.DeepEqual(got, all.Task) {
 		t.Errorf("add the new field to wire.go: %+v %+v\narrives as %+v %+v", all.Task, all.Task.Durable, got, got.Durable)

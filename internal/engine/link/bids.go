@@ -102,13 +102,18 @@ func (p *peer) collectBids() *linkpb.Bids {
 			m.Released = append(m.Released, &linkpb.Slots{Offer: id, Reserved: int32(unused)})
 		}
 		for _, b := range bids {
-			if first, is := described[b.Function]; is && first != id || len(m.Bids) == maxBids {
+			first, isDescribed := described[b.Function]
+			isRepeated := isDescribed && first != id && b.WorkerTag == ""
+			if isRepeated || len(m.Bids) == maxBids {
 				continue
 			}
-			described[b.Function] = id
+			if b.WorkerTag == "" {
+				described[b.Function] = id
+			}
 			m.Bids = append(m.Bids, &linkpb.Bid{
 				Function: b.Function, Principal: b.Owner, Key: b.Key, Priority: int32(b.Priority), Durable: b.Durable, Tasks: int32(b.Tasks),
 				LongestUs: b.Longest.Microseconds(), ShortestUs: b.Shortest.Microseconds(), PayloadBytes: b.PayloadBytes,
+				WorkerTag: b.WorkerTag,
 			})
 		}
 	}
@@ -121,7 +126,7 @@ const manyTasks = 64
 
 func sameBid(a, b *linkpb.Bid) bool {
 	return a.Function == b.Function && a.Principal == b.Principal && a.Key == b.Key && a.Priority == b.Priority &&
-		a.Durable == b.Durable && min(a.Tasks, manyTasks) == min(b.Tasks, manyTasks)
+		a.Durable == b.Durable && a.WorkerTag == b.WorkerTag && min(a.Tasks, manyTasks) == min(b.Tasks, manyTasks)
 }
 
 // heardReservations releases the reserved slots of a Results that the dispatcher has not filled.
@@ -150,6 +155,7 @@ func (o *owner) heardBids(m *linkpb.Bids) {
 		bids[i] = dispatch.Bid{
 			Function: b.Function, Owner: b.Principal, Key: b.Key, Priority: int(b.Priority), Durable: b.Durable, Tasks: int(b.Tasks),
 			Longest: time.Duration(b.LongestUs) * time.Microsecond, Shortest: time.Duration(b.ShortestUs) * time.Microsecond, PayloadBytes: b.PayloadBytes,
+			WorkerTag: b.WorkerTag,
 		}
 	}
 	released := map[string]int{}

@@ -30,6 +30,8 @@ type Backend interface {
 	Progress(tickets []dispatch.Ticket) []dispatch.Progress
 	Attach(r dispatch.Registration) (dispatch.Session, error)
 	Offers() []dispatch.Offer
+	AwayWorkers() []dispatch.AwayWorker
+	AwaitAwayWorkers(workers []dispatch.AwayWorker, quiet time.Duration)
 	OnTrial() bool
 	OffersChanged() <-chan struct{}
 	SetBids(b dispatch.Bidder, bids []dispatch.Bid, released map[string]int)

@@ -60,7 +60,7 @@ func (l *Link) readOffers() {
 	clear(o.reserved)
 	for _, f := range l.backend.Offers() {
 		key := fmt.Sprint(f.MaxPayload, f.Functions, f.Repeatable, f.Exclusive,
-			f.Notes, f.Saves, f.Pages, f.Repeats, f.Forwards)
+			f.Notes, f.Saves, f.Pages, f.Repeats, f.Forwards, f.Tag)
 		known := o.known[key]
 		if known == nil {
 			o.last++
@@ -74,6 +74,7 @@ func (l *Link) readOffers() {
 				Pages:           f.Pages,
 				Repeats:         f.Repeats,
 				Forwards:        f.Forwards,
+				Tag:             f.Tag,
 				MaxPayloadBytes: int64(f.MaxPayload),
 				MaxBlobBytes:    int64(f.MaxPayload),
 			}
@@ -144,6 +145,6 @@ func (l *Link) sendReport(to string) {
 	l.send(to, &linkpb.Message{Report: &linkpb.Report{
 		Name: l.opt.Name, Offers: l.offers.now, Draining: info.Draining, Blobs: l.opt.Blobs,
 		QuietMs: uint32(l.longestPause().Milliseconds()), Descriptions: l.descriptorsVersion(),
-		SharedFate: l.opt.SharedFate, WorkerDraining: info.WorkerDraining,
+		SharedFate: l.opt.SharedFate, WorkerDraining: info.WorkerDraining, Away: awayToWire(l.backend.AwayWorkers()),
 	}})
 }

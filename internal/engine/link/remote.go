@@ -13,6 +13,7 @@ import (
 type remote struct {
 	p     *peer
 	offer uint32
+	tag   string // of the offer
 	ses   dispatch.Session
 	// running is how many tasks the peer had after the Assign with the number counted, and
 	// assigned is the number of the last Assign with tasks.
@@ -129,6 +130,7 @@ func (r *remote) fill(m *linkpb.Assign, all []dispatch.Assignment) {
 		t.TakesOutput, t.LastAttempt, t.CountedAttempt = a.TakesOutput, a.Last, int32(a.Counted)
 		// Not a.TakesSaves, which is that of the offer: the peer may choose a worker of another one.
 		t.TakesSaves, t.HasSaves, t.Steps = a.Origin.Durable, a.HasSaves, stepsToWire(a.Steps)
+		t.WorkerTag = r.workerTagOf(a)
 		t.RunJournal, t.StoredCall = a.Journal, a.Origin.StoredCall
 		t.KeySeedHigh, t.KeySeedLow = seedToWire(a.KeySeed)
 		t.EnqueueTimeUs = a.EnqueuedMicros

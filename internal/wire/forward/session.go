@@ -3,6 +3,8 @@ package forward
 import (
 	"crypto/sha256"
 	"encoding/hex"
+	"net/http"
+	"strings"
 )
 
 // tagLen is the number of hexadecimal digits in a tag.
@@ -20,6 +22,15 @@ func TagIn(metadata map[string]string) string {
 		return tag
 	}
 	return ""
+}
+
+// StaysOpen reports whether a task is a request that probably waits for events: a GET that belongs to a session, or
+// that accepts an event stream. The metadata does not show whether a request is a WebSocket.
+func StaysOpen(function string, metadata map[string]string) bool {
+	if !IsFunction(function) || metadata[methodKey] != http.MethodGet {
+		return false
+	}
+	return TagIn(metadata) != "" || strings.Contains(metadata[headersKey], "text/event-stream")
 }
 
 func isTag(s string) bool {

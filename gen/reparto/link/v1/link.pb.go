@@ -178,6 +178,8 @@ type Report struct {
 	SharedFate bool `protobuf:"varint,8,opt,name=shared_fate,json=sharedFate,proto3" json:"shared_fate,omitempty"`
 	// One of those workers is draining, so the balancer's death counts against no task.
 	WorkerDraining bool `protobuf:"varint,9,opt,name=worker_draining,json=workerDraining,proto3" json:"worker_draining,omitempty"`
+	// Its workers with a tag that take no tasks now, and so are not in `offers`. Their tasks wait for them.
+	Away []*AwayWorker `protobuf:"bytes,10,rep,name=away,proto3" json:"away,omitempty"`
 	// Changes when the balancer's Descriptions do. 0: it has none.
 	Descriptions  uint64 `protobuf:"varint,20,opt,name=descriptions,proto3" json:"descriptions,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -270,11 +272,72 @@ func (x *Report) GetWorkerDraining() bool {
 	return false
 }
 
+func (x *Report) GetAway() []*AwayWorker {
+	if x != nil {
+		return x.Away
+	}
+	return nil
+}
+
 func (x *Report) GetDescriptions() uint64 {
 	if x != nil {
 		return x.Descriptions
 	}
 	return 0
+}
+
+// AwayWorker is a worker that has paused or is stopping, or whose functions are paused.
+type AwayWorker struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// As Offer.tag.
+	Tag           string   `protobuf:"bytes,1,opt,name=tag,proto3" json:"tag,omitempty"`
+	Functions     []string `protobuf:"bytes,2,rep,name=functions,proto3" json:"functions,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AwayWorker) Reset() {
+	*x = AwayWorker{}
+	mi := &file_reparto_link_v1_link_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AwayWorker) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AwayWorker) ProtoMessage() {}
+
+func (x *AwayWorker) ProtoReflect() protoreflect.Message {
+	mi := &file_reparto_link_v1_link_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AwayWorker.ProtoReflect.Descriptor instead.
+func (*AwayWorker) Descriptor() ([]byte, []int) {
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *AwayWorker) GetTag() string {
+	if x != nil {
+		return x.Tag
+	}
+	return ""
+}
+
+func (x *AwayWorker) GetFunctions() []string {
+	if x != nil {
+		return x.Functions
+	}
+	return nil
 }
 
 // Offer is a set of functions that some workers of a balancer offer.
@@ -302,14 +365,16 @@ type Offer struct {
 	// They have Register.forwards, and their balancer knows FORWARDING of reparto.v1.
 	Forwards bool `protobuf:"varint,44,opt,name=forwards,proto3" json:"forwards,omitempty"`
 	// As reparto.v1.Register.exclusive_functions.
-	Exclusive     []string `protobuf:"bytes,45,rep,name=exclusive,proto3" json:"exclusive,omitempty"`
+	Exclusive []string `protobuf:"bytes,45,rep,name=exclusive,proto3" json:"exclusive,omitempty"`
+	// The tag in the session IDs of an HTTP server. An offer with a tag has only that server's worker.
+	Tag           string `protobuf:"bytes,46,opt,name=tag,proto3" json:"tag,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Offer) Reset() {
 	*x = Offer{}
-	mi := &file_reparto_link_v1_link_proto_msgTypes[2]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -321,7 +386,7 @@ func (x *Offer) String() string {
 func (*Offer) ProtoMessage() {}
 
 func (x *Offer) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_link_v1_link_proto_msgTypes[2]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -334,7 +399,7 @@ func (x *Offer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Offer.ProtoReflect.Descriptor instead.
 func (*Offer) Descriptor() ([]byte, []int) {
-	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{2}
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *Offer) GetId() uint32 {
@@ -421,6 +486,13 @@ func (x *Offer) GetExclusive() []string {
 	return nil
 }
 
+func (x *Offer) GetTag() string {
+	if x != nil {
+		return x.Tag
+	}
+	return ""
+}
+
 // Hello opens a conversation with a peer, and ends the one before.
 type Hello struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -440,7 +512,7 @@ type Hello struct {
 
 func (x *Hello) Reset() {
 	*x = Hello{}
-	mi := &file_reparto_link_v1_link_proto_msgTypes[3]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -452,7 +524,7 @@ func (x *Hello) String() string {
 func (*Hello) ProtoMessage() {}
 
 func (x *Hello) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_link_v1_link_proto_msgTypes[3]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -465,7 +537,7 @@ func (x *Hello) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hello.ProtoReflect.Descriptor instead.
 func (*Hello) Descriptor() ([]byte, []int) {
-	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{3}
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Hello) GetConversation() uint64 {
@@ -515,7 +587,7 @@ type Journal struct {
 
 func (x *Journal) Reset() {
 	*x = Journal{}
-	mi := &file_reparto_link_v1_link_proto_msgTypes[4]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -527,7 +599,7 @@ func (x *Journal) String() string {
 func (*Journal) ProtoMessage() {}
 
 func (x *Journal) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_link_v1_link_proto_msgTypes[4]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -540,7 +612,7 @@ func (x *Journal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Journal.ProtoReflect.Descriptor instead.
 func (*Journal) Descriptor() ([]byte, []int) {
-	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{4}
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Journal) GetId() uint32 {
@@ -570,7 +642,7 @@ type Running struct {
 
 func (x *Running) Reset() {
 	*x = Running{}
-	mi := &file_reparto_link_v1_link_proto_msgTypes[5]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -582,7 +654,7 @@ func (x *Running) String() string {
 func (*Running) ProtoMessage() {}
 
 func (x *Running) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_link_v1_link_proto_msgTypes[5]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -595,7 +667,7 @@ func (x *Running) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Running.ProtoReflect.Descriptor instead.
 func (*Running) Descriptor() ([]byte, []int) {
-	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{5}
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Running) GetConversation() uint64 {
@@ -634,7 +706,7 @@ type RunningTask struct {
 
 func (x *RunningTask) Reset() {
 	*x = RunningTask{}
-	mi := &file_reparto_link_v1_link_proto_msgTypes[6]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -646,7 +718,7 @@ func (x *RunningTask) String() string {
 func (*RunningTask) ProtoMessage() {}
 
 func (x *RunningTask) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_link_v1_link_proto_msgTypes[6]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -659,7 +731,7 @@ func (x *RunningTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunningTask.ProtoReflect.Descriptor instead.
 func (*RunningTask) Descriptor() ([]byte, []int) {
-	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{6}
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *RunningTask) GetTaskId() string {
@@ -721,7 +793,7 @@ type Assign struct {
 
 func (x *Assign) Reset() {
 	*x = Assign{}
-	mi := &file_reparto_link_v1_link_proto_msgTypes[7]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -733,7 +805,7 @@ func (x *Assign) String() string {
 func (*Assign) ProtoMessage() {}
 
 func (x *Assign) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_link_v1_link_proto_msgTypes[7]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -746,7 +818,7 @@ func (x *Assign) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Assign.ProtoReflect.Descriptor instead.
 func (*Assign) Descriptor() ([]byte, []int) {
-	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{7}
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Assign) GetConversation() uint64 {
@@ -833,7 +905,7 @@ type Bids struct {
 
 func (x *Bids) Reset() {
 	*x = Bids{}
-	mi := &file_reparto_link_v1_link_proto_msgTypes[8]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -845,7 +917,7 @@ func (x *Bids) String() string {
 func (*Bids) ProtoMessage() {}
 
 func (x *Bids) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_link_v1_link_proto_msgTypes[8]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -858,7 +930,7 @@ func (x *Bids) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Bids.ProtoReflect.Descriptor instead.
 func (*Bids) Descriptor() ([]byte, []int) {
-	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{8}
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Bids) GetBids() []*Bid {
@@ -888,14 +960,16 @@ type Bid struct {
 	LongestUs  int64 `protobuf:"varint,7,opt,name=longest_us,json=longestUs,proto3" json:"longest_us,omitempty"`
 	ShortestUs int64 `protobuf:"varint,8,opt,name=shortest_us,json=shortestUs,proto3" json:"shortest_us,omitempty"`
 	// The size of the first one's payload.
-	PayloadBytes  int32 `protobuf:"varint,9,opt,name=payload_bytes,json=payloadBytes,proto3" json:"payload_bytes,omitempty"`
+	PayloadBytes int32 `protobuf:"varint,9,opt,name=payload_bytes,json=payloadBytes,proto3" json:"payload_bytes,omitempty"`
+	// As Task.worker_tag.
+	WorkerTag     string `protobuf:"bytes,10,opt,name=worker_tag,json=workerTag,proto3" json:"worker_tag,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Bid) Reset() {
 	*x = Bid{}
-	mi := &file_reparto_link_v1_link_proto_msgTypes[9]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -907,7 +981,7 @@ func (x *Bid) String() string {
 func (*Bid) ProtoMessage() {}
 
 func (x *Bid) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_link_v1_link_proto_msgTypes[9]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -920,7 +994,7 @@ func (x *Bid) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Bid.ProtoReflect.Descriptor instead.
 func (*Bid) Descriptor() ([]byte, []int) {
-	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{9}
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Bid) GetFunction() string {
@@ -986,6 +1060,13 @@ func (x *Bid) GetPayloadBytes() int32 {
 	return 0
 }
 
+func (x *Bid) GetWorkerTag() string {
+	if x != nil {
+		return x.WorkerTag
+	}
+	return ""
+}
+
 // Task is an assignment. The peer's worker sees the same task ID and attempt as a worker
 // of the owner would.
 type Task struct {
@@ -1043,14 +1124,16 @@ type Task struct {
 	// such task for this long, and sends Progress for this one before it starts it.
 	TrialUs int64 `protobuf:"varint,53,opt,name=trial_us,json=trialUs,proto3" json:"trial_us,omitempty"`
 	// The task is durable, and yet a call, whose caller waits.
-	StoredCall    bool `protobuf:"varint,54,opt,name=stored_call,json=storedCall,proto3" json:"stored_call,omitempty"`
+	StoredCall bool `protobuf:"varint,54,opt,name=stored_call,json=storedCall,proto3" json:"stored_call,omitempty"`
+	// Only the worker with this Offer.tag may run the task. Empty: any worker of the function.
+	WorkerTag     string `protobuf:"bytes,55,opt,name=worker_tag,json=workerTag,proto3" json:"worker_tag,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Task) Reset() {
 	*x = Task{}
-	mi := &file_reparto_link_v1_link_proto_msgTypes[10]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1062,7 +1145,7 @@ func (x *Task) String() string {
 func (*Task) ProtoMessage() {}
 
 func (x *Task) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_link_v1_link_proto_msgTypes[10]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1075,7 +1158,7 @@ func (x *Task) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Task.ProtoReflect.Descriptor instead.
 func (*Task) Descriptor() ([]byte, []int) {
-	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{10}
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Task) GetTaskId() string {
@@ -1302,6 +1385,13 @@ func (x *Task) GetStoredCall() bool {
 	return false
 }
 
+func (x *Task) GetWorkerTag() string {
+	if x != nil {
+		return x.WorkerTag
+	}
+	return ""
+}
+
 // Signal is as reparto.v1.Signal.
 type Signal struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1315,7 +1405,7 @@ type Signal struct {
 
 func (x *Signal) Reset() {
 	*x = Signal{}
-	mi := &file_reparto_link_v1_link_proto_msgTypes[11]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1327,7 +1417,7 @@ func (x *Signal) String() string {
 func (*Signal) ProtoMessage() {}
 
 func (x *Signal) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_link_v1_link_proto_msgTypes[11]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1340,7 +1430,7 @@ func (x *Signal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Signal.ProtoReflect.Descriptor instead.
 func (*Signal) Descriptor() ([]byte, []int) {
-	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{11}
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Signal) GetName() string {
@@ -1386,7 +1476,7 @@ type Step struct {
 
 func (x *Step) Reset() {
 	*x = Step{}
-	mi := &file_reparto_link_v1_link_proto_msgTypes[12]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1398,7 +1488,7 @@ func (x *Step) String() string {
 func (*Step) ProtoMessage() {}
 
 func (x *Step) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_link_v1_link_proto_msgTypes[12]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1411,7 +1501,7 @@ func (x *Step) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Step.ProtoReflect.Descriptor instead.
 func (*Step) Descriptor() ([]byte, []int) {
-	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{12}
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Step) GetName() string {
@@ -1461,7 +1551,7 @@ type Save struct {
 
 func (x *Save) Reset() {
 	*x = Save{}
-	mi := &file_reparto_link_v1_link_proto_msgTypes[13]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1473,7 +1563,7 @@ func (x *Save) String() string {
 func (*Save) ProtoMessage() {}
 
 func (x *Save) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_link_v1_link_proto_msgTypes[13]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1486,7 +1576,7 @@ func (x *Save) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Save.ProtoReflect.Descriptor instead.
 func (*Save) Descriptor() ([]byte, []int) {
-	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{13}
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Save) GetToken() uint64 {
@@ -1544,7 +1634,7 @@ type Saved struct {
 
 func (x *Saved) Reset() {
 	*x = Saved{}
-	mi := &file_reparto_link_v1_link_proto_msgTypes[14]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1556,7 +1646,7 @@ func (x *Saved) String() string {
 func (*Saved) ProtoMessage() {}
 
 func (x *Saved) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_link_v1_link_proto_msgTypes[14]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1569,7 +1659,7 @@ func (x *Saved) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Saved.ProtoReflect.Descriptor instead.
 func (*Saved) Descriptor() ([]byte, []int) {
-	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{14}
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Saved) GetToken() uint64 {
@@ -1609,7 +1699,7 @@ type Suspend struct {
 
 func (x *Suspend) Reset() {
 	*x = Suspend{}
-	mi := &file_reparto_link_v1_link_proto_msgTypes[15]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1621,7 +1711,7 @@ func (x *Suspend) String() string {
 func (*Suspend) ProtoMessage() {}
 
 func (x *Suspend) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_link_v1_link_proto_msgTypes[15]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1634,7 +1724,7 @@ func (x *Suspend) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Suspend.ProtoReflect.Descriptor instead.
 func (*Suspend) Descriptor() ([]byte, []int) {
-	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{15}
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Suspend) GetChildren() []string {
@@ -1710,7 +1800,7 @@ type Input struct {
 
 func (x *Input) Reset() {
 	*x = Input{}
-	mi := &file_reparto_link_v1_link_proto_msgTypes[16]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1722,7 +1812,7 @@ func (x *Input) String() string {
 func (*Input) ProtoMessage() {}
 
 func (x *Input) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_link_v1_link_proto_msgTypes[16]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1735,7 +1825,7 @@ func (x *Input) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Input.ProtoReflect.Descriptor instead.
 func (*Input) Descriptor() ([]byte, []int) {
-	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{16}
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Input) GetTaskId() string {
@@ -1834,7 +1924,7 @@ type Blob struct {
 
 func (x *Blob) Reset() {
 	*x = Blob{}
-	mi := &file_reparto_link_v1_link_proto_msgTypes[17]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1846,7 +1936,7 @@ func (x *Blob) String() string {
 func (*Blob) ProtoMessage() {}
 
 func (x *Blob) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_link_v1_link_proto_msgTypes[17]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1859,7 +1949,7 @@ func (x *Blob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Blob.ProtoReflect.Descriptor instead.
 func (*Blob) Descriptor() ([]byte, []int) {
-	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{17}
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Blob) GetKey() string {
@@ -1895,7 +1985,7 @@ type Cancel struct {
 
 func (x *Cancel) Reset() {
 	*x = Cancel{}
-	mi := &file_reparto_link_v1_link_proto_msgTypes[18]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1907,7 +1997,7 @@ func (x *Cancel) String() string {
 func (*Cancel) ProtoMessage() {}
 
 func (x *Cancel) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_link_v1_link_proto_msgTypes[18]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1920,7 +2010,7 @@ func (x *Cancel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cancel.ProtoReflect.Descriptor instead.
 func (*Cancel) Descriptor() ([]byte, []int) {
-	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{18}
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Cancel) GetToken() uint64 {
@@ -1960,7 +2050,7 @@ type Results struct {
 
 func (x *Results) Reset() {
 	*x = Results{}
-	mi := &file_reparto_link_v1_link_proto_msgTypes[19]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1972,7 +2062,7 @@ func (x *Results) String() string {
 func (*Results) ProtoMessage() {}
 
 func (x *Results) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_link_v1_link_proto_msgTypes[19]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1985,7 +2075,7 @@ func (x *Results) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Results.ProtoReflect.Descriptor instead.
 func (*Results) Descriptor() ([]byte, []int) {
-	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{19}
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Results) GetConversation() uint64 {
@@ -2070,7 +2160,7 @@ type Output struct {
 
 func (x *Output) Reset() {
 	*x = Output{}
-	mi := &file_reparto_link_v1_link_proto_msgTypes[20]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2082,7 +2172,7 @@ func (x *Output) String() string {
 func (*Output) ProtoMessage() {}
 
 func (x *Output) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_link_v1_link_proto_msgTypes[20]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2095,7 +2185,7 @@ func (x *Output) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Output.ProtoReflect.Descriptor instead.
 func (*Output) Descriptor() ([]byte, []int) {
-	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{20}
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Output) GetToken() uint64 {
@@ -2135,7 +2225,7 @@ type OutputItem struct {
 
 func (x *OutputItem) Reset() {
 	*x = OutputItem{}
-	mi := &file_reparto_link_v1_link_proto_msgTypes[21]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2147,7 +2237,7 @@ func (x *OutputItem) String() string {
 func (*OutputItem) ProtoMessage() {}
 
 func (x *OutputItem) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_link_v1_link_proto_msgTypes[21]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2160,7 +2250,7 @@ func (x *OutputItem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutputItem.ProtoReflect.Descriptor instead.
 func (*OutputItem) Descriptor() ([]byte, []int) {
-	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{21}
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *OutputItem) GetNumber() uint64 {
@@ -2209,7 +2299,7 @@ type OutputAck struct {
 
 func (x *OutputAck) Reset() {
 	*x = OutputAck{}
-	mi := &file_reparto_link_v1_link_proto_msgTypes[22]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2221,7 +2311,7 @@ func (x *OutputAck) String() string {
 func (*OutputAck) ProtoMessage() {}
 
 func (x *OutputAck) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_link_v1_link_proto_msgTypes[22]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2234,7 +2324,7 @@ func (x *OutputAck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutputAck.ProtoReflect.Descriptor instead.
 func (*OutputAck) Descriptor() ([]byte, []int) {
-	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{22}
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *OutputAck) GetToken() uint64 {
@@ -2290,7 +2380,7 @@ type Result struct {
 
 func (x *Result) Reset() {
 	*x = Result{}
-	mi := &file_reparto_link_v1_link_proto_msgTypes[23]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2302,7 +2392,7 @@ func (x *Result) String() string {
 func (*Result) ProtoMessage() {}
 
 func (x *Result) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_link_v1_link_proto_msgTypes[23]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2315,7 +2405,7 @@ func (x *Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Result.ProtoReflect.Descriptor instead.
 func (*Result) Descriptor() ([]byte, []int) {
-	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{23}
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Result) GetTaskId() string {
@@ -2457,7 +2547,7 @@ type StepFailure struct {
 
 func (x *StepFailure) Reset() {
 	*x = StepFailure{}
-	mi := &file_reparto_link_v1_link_proto_msgTypes[24]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2469,7 +2559,7 @@ func (x *StepFailure) String() string {
 func (*StepFailure) ProtoMessage() {}
 
 func (x *StepFailure) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_link_v1_link_proto_msgTypes[24]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2482,7 +2572,7 @@ func (x *StepFailure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepFailure.ProtoReflect.Descriptor instead.
 func (*StepFailure) Descriptor() ([]byte, []int) {
-	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{24}
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *StepFailure) GetName() string {
@@ -2531,7 +2621,7 @@ type Failure struct {
 
 func (x *Failure) Reset() {
 	*x = Failure{}
-	mi := &file_reparto_link_v1_link_proto_msgTypes[25]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2543,7 +2633,7 @@ func (x *Failure) String() string {
 func (*Failure) ProtoMessage() {}
 
 func (x *Failure) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_link_v1_link_proto_msgTypes[25]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2556,7 +2646,7 @@ func (x *Failure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Failure.ProtoReflect.Descriptor instead.
 func (*Failure) Descriptor() ([]byte, []int) {
-	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{25}
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Failure) GetReason() string {
@@ -2626,7 +2716,7 @@ type Returned struct {
 
 func (x *Returned) Reset() {
 	*x = Returned{}
-	mi := &file_reparto_link_v1_link_proto_msgTypes[26]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2638,7 +2728,7 @@ func (x *Returned) String() string {
 func (*Returned) ProtoMessage() {}
 
 func (x *Returned) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_link_v1_link_proto_msgTypes[26]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2651,7 +2741,7 @@ func (x *Returned) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Returned.ProtoReflect.Descriptor instead.
 func (*Returned) Descriptor() ([]byte, []int) {
-	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{26}
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Returned) GetToken() uint64 {
@@ -2682,7 +2772,7 @@ type Lost struct {
 
 func (x *Lost) Reset() {
 	*x = Lost{}
-	mi := &file_reparto_link_v1_link_proto_msgTypes[27]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2694,7 +2784,7 @@ func (x *Lost) String() string {
 func (*Lost) ProtoMessage() {}
 
 func (x *Lost) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_link_v1_link_proto_msgTypes[27]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2707,7 +2797,7 @@ func (x *Lost) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Lost.ProtoReflect.Descriptor instead.
 func (*Lost) Descriptor() ([]byte, []int) {
-	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{27}
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Lost) GetToken() uint64 {
@@ -2756,7 +2846,7 @@ type Progress struct {
 
 func (x *Progress) Reset() {
 	*x = Progress{}
-	mi := &file_reparto_link_v1_link_proto_msgTypes[28]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2768,7 +2858,7 @@ func (x *Progress) String() string {
 func (*Progress) ProtoMessage() {}
 
 func (x *Progress) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_link_v1_link_proto_msgTypes[28]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2781,7 +2871,7 @@ func (x *Progress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Progress.ProtoReflect.Descriptor instead.
 func (*Progress) Descriptor() ([]byte, []int) {
-	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{28}
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Progress) GetToken() uint64 {
@@ -2855,7 +2945,7 @@ type Slots struct {
 
 func (x *Slots) Reset() {
 	*x = Slots{}
-	mi := &file_reparto_link_v1_link_proto_msgTypes[29]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2867,7 +2957,7 @@ func (x *Slots) String() string {
 func (*Slots) ProtoMessage() {}
 
 func (x *Slots) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_link_v1_link_proto_msgTypes[29]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2880,7 +2970,7 @@ func (x *Slots) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Slots.ProtoReflect.Descriptor instead.
 func (*Slots) Descriptor() ([]byte, []int) {
-	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{29}
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Slots) GetOffer() uint32 {
@@ -2921,7 +3011,7 @@ type Resume struct {
 
 func (x *Resume) Reset() {
 	*x = Resume{}
-	mi := &file_reparto_link_v1_link_proto_msgTypes[30]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2933,7 +3023,7 @@ func (x *Resume) String() string {
 func (*Resume) ProtoMessage() {}
 
 func (x *Resume) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_link_v1_link_proto_msgTypes[30]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2946,7 +3036,7 @@ func (x *Resume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resume.ProtoReflect.Descriptor instead.
 func (*Resume) Descriptor() ([]byte, []int) {
-	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{30}
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Resume) GetConversation() uint64 {
@@ -2965,7 +3055,7 @@ type Describe struct {
 
 func (x *Describe) Reset() {
 	*x = Describe{}
-	mi := &file_reparto_link_v1_link_proto_msgTypes[31]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2977,7 +3067,7 @@ func (x *Describe) String() string {
 func (*Describe) ProtoMessage() {}
 
 func (x *Describe) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_link_v1_link_proto_msgTypes[31]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2990,7 +3080,7 @@ func (x *Describe) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Describe.ProtoReflect.Descriptor instead.
 func (*Describe) Descriptor() ([]byte, []int) {
-	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{31}
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{32}
 }
 
 // Descriptions answers Describe with the descriptors of the balancer's own workers, for reflection.
@@ -3005,7 +3095,7 @@ type Descriptions struct {
 
 func (x *Descriptions) Reset() {
 	*x = Descriptions{}
-	mi := &file_reparto_link_v1_link_proto_msgTypes[32]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3017,7 +3107,7 @@ func (x *Descriptions) String() string {
 func (*Descriptions) ProtoMessage() {}
 
 func (x *Descriptions) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_link_v1_link_proto_msgTypes[32]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3030,7 +3120,7 @@ func (x *Descriptions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Descriptions.ProtoReflect.Descriptor instead.
 func (*Descriptions) Descriptor() ([]byte, []int) {
-	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{32}
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Descriptions) GetVersion() uint64 {
@@ -3059,7 +3149,7 @@ type Description struct {
 
 func (x *Description) Reset() {
 	*x = Description{}
-	mi := &file_reparto_link_v1_link_proto_msgTypes[33]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3071,7 +3161,7 @@ func (x *Description) String() string {
 func (*Description) ProtoMessage() {}
 
 func (x *Description) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_link_v1_link_proto_msgTypes[33]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3084,7 +3174,7 @@ func (x *Description) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Description.ProtoReflect.Descriptor instead.
 func (*Description) Descriptor() ([]byte, []int) {
-	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{33}
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Description) GetDescriptors() []byte {
@@ -3115,7 +3205,7 @@ const file_reparto_link_v1_link_proto_rawDesc = "" +
 	"\aresults\x18\x06 \x01(\v2\x18.reparto.link.v1.ResultsR\aresults\x12/\n" +
 	"\x06resume\x18\a \x01(\v2\x17.reparto.link.v1.ResumeR\x06resume\x125\n" +
 	"\bdescribe\x18\x14 \x01(\v2\x19.reparto.link.v1.DescribeR\bdescribe\x12A\n" +
-	"\fdescriptions\x18\x15 \x01(\v2\x1d.reparto.link.v1.DescriptionsR\fdescriptions\"\xb3\x02\n" +
+	"\fdescriptions\x18\x15 \x01(\v2\x1d.reparto.link.v1.DescriptionsR\fdescriptions\"\xe4\x02\n" +
 	"\x06Report\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12.\n" +
 	"\x06offers\x18\x02 \x03(\v2\x16.reparto.link.v1.OfferR\x06offers\x12\x1a\n" +
@@ -3125,9 +3215,15 @@ const file_reparto_link_v1_link_proto_rawDesc = "" +
 	"\bquiet_ms\x18\a \x01(\rR\aquietMs\x12\x1f\n" +
 	"\vshared_fate\x18\b \x01(\bR\n" +
 	"sharedFate\x12'\n" +
-	"\x0fworker_draining\x18\t \x01(\bR\x0eworkerDraining\x12\"\n" +
+	"\x0fworker_draining\x18\t \x01(\bR\x0eworkerDraining\x12/\n" +
+	"\x04away\x18\n" +
+	" \x03(\v2\x1b.reparto.link.v1.AwayWorkerR\x04away\x12\"\n" +
 	"\fdescriptions\x18\x14 \x01(\x04R\fdescriptionsJ\x04\b\x06\x10\aR\n" +
-	"takes_bids\"\xd1\x02\n" +
+	"takes_bids\"<\n" +
+	"\n" +
+	"AwayWorker\x12\x10\n" +
+	"\x03tag\x18\x01 \x01(\tR\x03tag\x12\x1c\n" +
+	"\tfunctions\x18\x02 \x03(\tR\tfunctions\"\xe3\x02\n" +
 	"\x05Offer\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\rR\x02id\x12\x1c\n" +
 	"\tfunctions\x18\x02 \x03(\tR\tfunctions\x12\x12\n" +
@@ -3142,7 +3238,8 @@ const file_reparto_link_v1_link_proto_rawDesc = "" +
 	"\x05pages\x18* \x01(\bR\x05pages\x12\x18\n" +
 	"\arepeats\x18+ \x01(\bR\arepeats\x12\x1a\n" +
 	"\bforwards\x18, \x01(\bR\bforwards\x12\x1c\n" +
-	"\texclusive\x18- \x03(\tR\texclusive\"\xb9\x01\n" +
+	"\texclusive\x18- \x03(\tR\texclusive\x12\x10\n" +
+	"\x03tag\x18. \x01(\tR\x03tag\"\xb9\x01\n" +
 	"\x05Hello\x12\"\n" +
 	"\fconversation\x18\x01 \x01(\x04R\fconversation\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x124\n" +
@@ -3177,7 +3274,7 @@ const file_reparto_link_v1_link_proto_rawDesc = "" +
 	" \x03(\v2\x16.reparto.link.v1.SavedR\x05saved\"d\n" +
 	"\x04Bids\x12(\n" +
 	"\x04bids\x18\x01 \x03(\v2\x14.reparto.link.v1.BidR\x04bids\x122\n" +
-	"\breleased\x18\x02 \x03(\v2\x16.reparto.link.v1.SlotsR\breleased\"\x82\x02\n" +
+	"\breleased\x18\x02 \x03(\v2\x16.reparto.link.v1.SlotsR\breleased\"\xa1\x02\n" +
 	"\x03Bid\x12\x1a\n" +
 	"\bfunction\x18\x01 \x01(\tR\bfunction\x12\x1c\n" +
 	"\tprincipal\x18\x02 \x01(\tR\tprincipal\x12\x10\n" +
@@ -3189,7 +3286,10 @@ const file_reparto_link_v1_link_proto_rawDesc = "" +
 	"longest_us\x18\a \x01(\x03R\tlongestUs\x12\x1f\n" +
 	"\vshortest_us\x18\b \x01(\x03R\n" +
 	"shortestUs\x12#\n" +
-	"\rpayload_bytes\x18\t \x01(\x05R\fpayloadBytes\"\xb6\t\n" +
+	"\rpayload_bytes\x18\t \x01(\x05R\fpayloadBytes\x12\x1d\n" +
+	"\n" +
+	"worker_tag\x18\n" +
+	" \x01(\tR\tworkerTag\"\xd5\t\n" +
 	"\x04Task\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\x05R\aattempt\x12\x14\n" +
@@ -3228,7 +3328,9 @@ const file_reparto_link_v1_link_proto_rawDesc = "" +
 	"\x0fenqueue_time_us\x184 \x01(\x03R\renqueueTimeUs\x12\x19\n" +
 	"\btrial_us\x185 \x01(\x03R\atrialUs\x12\x1f\n" +
 	"\vstored_call\x186 \x01(\bR\n" +
-	"storedCall\x1a;\n" +
+	"storedCall\x12\x1d\n" +
+	"\n" +
+	"worker_tag\x187 \x01(\tR\tworkerTag\x1a;\n" +
 	"\rMetadataEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"j\n" +
@@ -3403,93 +3505,95 @@ func file_reparto_link_v1_link_proto_rawDescGZIP() []byte {
 	return file_reparto_link_v1_link_proto_rawDescData
 }
 
-var file_reparto_link_v1_link_proto_msgTypes = make([]protoimpl.MessageInfo, 37)
+var file_reparto_link_v1_link_proto_msgTypes = make([]protoimpl.MessageInfo, 38)
 var file_reparto_link_v1_link_proto_goTypes = []any{
 	(*Message)(nil),      // 0: reparto.link.v1.Message
 	(*Report)(nil),       // 1: reparto.link.v1.Report
-	(*Offer)(nil),        // 2: reparto.link.v1.Offer
-	(*Hello)(nil),        // 3: reparto.link.v1.Hello
-	(*Journal)(nil),      // 4: reparto.link.v1.Journal
-	(*Running)(nil),      // 5: reparto.link.v1.Running
-	(*RunningTask)(nil),  // 6: reparto.link.v1.RunningTask
-	(*Assign)(nil),       // 7: reparto.link.v1.Assign
-	(*Bids)(nil),         // 8: reparto.link.v1.Bids
-	(*Bid)(nil),          // 9: reparto.link.v1.Bid
-	(*Task)(nil),         // 10: reparto.link.v1.Task
-	(*Signal)(nil),       // 11: reparto.link.v1.Signal
-	(*Step)(nil),         // 12: reparto.link.v1.Step
-	(*Save)(nil),         // 13: reparto.link.v1.Save
-	(*Saved)(nil),        // 14: reparto.link.v1.Saved
-	(*Suspend)(nil),      // 15: reparto.link.v1.Suspend
-	(*Input)(nil),        // 16: reparto.link.v1.Input
-	(*Blob)(nil),         // 17: reparto.link.v1.Blob
-	(*Cancel)(nil),       // 18: reparto.link.v1.Cancel
-	(*Results)(nil),      // 19: reparto.link.v1.Results
-	(*Output)(nil),       // 20: reparto.link.v1.Output
-	(*OutputItem)(nil),   // 21: reparto.link.v1.OutputItem
-	(*OutputAck)(nil),    // 22: reparto.link.v1.OutputAck
-	(*Result)(nil),       // 23: reparto.link.v1.Result
-	(*StepFailure)(nil),  // 24: reparto.link.v1.StepFailure
-	(*Failure)(nil),      // 25: reparto.link.v1.Failure
-	(*Returned)(nil),     // 26: reparto.link.v1.Returned
-	(*Lost)(nil),         // 27: reparto.link.v1.Lost
-	(*Progress)(nil),     // 28: reparto.link.v1.Progress
-	(*Slots)(nil),        // 29: reparto.link.v1.Slots
-	(*Resume)(nil),       // 30: reparto.link.v1.Resume
-	(*Describe)(nil),     // 31: reparto.link.v1.Describe
-	(*Descriptions)(nil), // 32: reparto.link.v1.Descriptions
-	(*Description)(nil),  // 33: reparto.link.v1.Description
-	nil,                  // 34: reparto.link.v1.Task.MetadataEntry
-	nil,                  // 35: reparto.link.v1.Input.ResultHeadersEntry
-	nil,                  // 36: reparto.link.v1.Result.MetadataEntry
+	(*AwayWorker)(nil),   // 2: reparto.link.v1.AwayWorker
+	(*Offer)(nil),        // 3: reparto.link.v1.Offer
+	(*Hello)(nil),        // 4: reparto.link.v1.Hello
+	(*Journal)(nil),      // 5: reparto.link.v1.Journal
+	(*Running)(nil),      // 6: reparto.link.v1.Running
+	(*RunningTask)(nil),  // 7: reparto.link.v1.RunningTask
+	(*Assign)(nil),       // 8: reparto.link.v1.Assign
+	(*Bids)(nil),         // 9: reparto.link.v1.Bids
+	(*Bid)(nil),          // 10: reparto.link.v1.Bid
+	(*Task)(nil),         // 11: reparto.link.v1.Task
+	(*Signal)(nil),       // 12: reparto.link.v1.Signal
+	(*Step)(nil),         // 13: reparto.link.v1.Step
+	(*Save)(nil),         // 14: reparto.link.v1.Save
+	(*Saved)(nil),        // 15: reparto.link.v1.Saved
+	(*Suspend)(nil),      // 16: reparto.link.v1.Suspend
+	(*Input)(nil),        // 17: reparto.link.v1.Input
+	(*Blob)(nil),         // 18: reparto.link.v1.Blob
+	(*Cancel)(nil),       // 19: reparto.link.v1.Cancel
+	(*Results)(nil),      // 20: reparto.link.v1.Results
+	(*Output)(nil),       // 21: reparto.link.v1.Output
+	(*OutputItem)(nil),   // 22: reparto.link.v1.OutputItem
+	(*OutputAck)(nil),    // 23: reparto.link.v1.OutputAck
+	(*Result)(nil),       // 24: reparto.link.v1.Result
+	(*StepFailure)(nil),  // 25: reparto.link.v1.StepFailure
+	(*Failure)(nil),      // 26: reparto.link.v1.Failure
+	(*Returned)(nil),     // 27: reparto.link.v1.Returned
+	(*Lost)(nil),         // 28: reparto.link.v1.Lost
+	(*Progress)(nil),     // 29: reparto.link.v1.Progress
+	(*Slots)(nil),        // 30: reparto.link.v1.Slots
+	(*Resume)(nil),       // 31: reparto.link.v1.Resume
+	(*Describe)(nil),     // 32: reparto.link.v1.Describe
+	(*Descriptions)(nil), // 33: reparto.link.v1.Descriptions
+	(*Description)(nil),  // 34: reparto.link.v1.Description
+	nil,                  // 35: reparto.link.v1.Task.MetadataEntry
+	nil,                  // 36: reparto.link.v1.Input.ResultHeadersEntry
+	nil,                  // 37: reparto.link.v1.Result.MetadataEntry
 }
 var file_reparto_link_v1_link_proto_depIdxs = []int32{
 	1,  // 0: reparto.link.v1.Message.report:type_name -> reparto.link.v1.Report
-	3,  // 1: reparto.link.v1.Message.hello:type_name -> reparto.link.v1.Hello
-	5,  // 2: reparto.link.v1.Message.running:type_name -> reparto.link.v1.Running
-	7,  // 3: reparto.link.v1.Message.assign:type_name -> reparto.link.v1.Assign
-	19, // 4: reparto.link.v1.Message.results:type_name -> reparto.link.v1.Results
-	30, // 5: reparto.link.v1.Message.resume:type_name -> reparto.link.v1.Resume
-	31, // 6: reparto.link.v1.Message.describe:type_name -> reparto.link.v1.Describe
-	32, // 7: reparto.link.v1.Message.descriptions:type_name -> reparto.link.v1.Descriptions
-	2,  // 8: reparto.link.v1.Report.offers:type_name -> reparto.link.v1.Offer
-	4,  // 9: reparto.link.v1.Hello.journals:type_name -> reparto.link.v1.Journal
-	2,  // 10: reparto.link.v1.Running.offers:type_name -> reparto.link.v1.Offer
-	6,  // 11: reparto.link.v1.Running.tasks:type_name -> reparto.link.v1.RunningTask
-	10, // 12: reparto.link.v1.Assign.tasks:type_name -> reparto.link.v1.Task
-	18, // 13: reparto.link.v1.Assign.cancels:type_name -> reparto.link.v1.Cancel
-	8,  // 14: reparto.link.v1.Assign.bids:type_name -> reparto.link.v1.Bids
-	22, // 15: reparto.link.v1.Assign.output_acks:type_name -> reparto.link.v1.OutputAck
-	14, // 16: reparto.link.v1.Assign.saved:type_name -> reparto.link.v1.Saved
-	9,  // 17: reparto.link.v1.Bids.bids:type_name -> reparto.link.v1.Bid
-	29, // 18: reparto.link.v1.Bids.released:type_name -> reparto.link.v1.Slots
-	34, // 19: reparto.link.v1.Task.metadata:type_name -> reparto.link.v1.Task.MetadataEntry
-	17, // 20: reparto.link.v1.Task.payload_blob:type_name -> reparto.link.v1.Blob
-	16, // 21: reparto.link.v1.Task.inputs:type_name -> reparto.link.v1.Input
-	12, // 22: reparto.link.v1.Task.steps:type_name -> reparto.link.v1.Step
-	11, // 23: reparto.link.v1.Task.signals:type_name -> reparto.link.v1.Signal
-	17, // 24: reparto.link.v1.Input.result_blob:type_name -> reparto.link.v1.Blob
-	35, // 25: reparto.link.v1.Input.result_headers:type_name -> reparto.link.v1.Input.ResultHeadersEntry
-	25, // 26: reparto.link.v1.Input.failure:type_name -> reparto.link.v1.Failure
-	23, // 27: reparto.link.v1.Results.results:type_name -> reparto.link.v1.Result
-	26, // 28: reparto.link.v1.Results.returned:type_name -> reparto.link.v1.Returned
-	27, // 29: reparto.link.v1.Results.lost:type_name -> reparto.link.v1.Lost
-	28, // 30: reparto.link.v1.Results.progress:type_name -> reparto.link.v1.Progress
-	29, // 31: reparto.link.v1.Results.slots:type_name -> reparto.link.v1.Slots
-	20, // 32: reparto.link.v1.Results.output:type_name -> reparto.link.v1.Output
-	13, // 33: reparto.link.v1.Results.saves:type_name -> reparto.link.v1.Save
-	21, // 34: reparto.link.v1.Output.items:type_name -> reparto.link.v1.OutputItem
-	25, // 35: reparto.link.v1.Result.failure:type_name -> reparto.link.v1.Failure
-	17, // 36: reparto.link.v1.Result.output_blob:type_name -> reparto.link.v1.Blob
-	15, // 37: reparto.link.v1.Result.suspend:type_name -> reparto.link.v1.Suspend
-	24, // 38: reparto.link.v1.Result.failed_steps:type_name -> reparto.link.v1.StepFailure
-	36, // 39: reparto.link.v1.Result.metadata:type_name -> reparto.link.v1.Result.MetadataEntry
-	33, // 40: reparto.link.v1.Descriptions.workers:type_name -> reparto.link.v1.Description
-	41, // [41:41] is the sub-list for method output_type
-	41, // [41:41] is the sub-list for method input_type
-	41, // [41:41] is the sub-list for extension type_name
-	41, // [41:41] is the sub-list for extension extendee
-	0,  // [0:41] is the sub-list for field type_name
+	4,  // 1: reparto.link.v1.Message.hello:type_name -> reparto.link.v1.Hello
+	6,  // 2: reparto.link.v1.Message.running:type_name -> reparto.link.v1.Running
+	8,  // 3: reparto.link.v1.Message.assign:type_name -> reparto.link.v1.Assign
+	20, // 4: reparto.link.v1.Message.results:type_name -> reparto.link.v1.Results
+	31, // 5: reparto.link.v1.Message.resume:type_name -> reparto.link.v1.Resume
+	32, // 6: reparto.link.v1.Message.describe:type_name -> reparto.link.v1.Describe
+	33, // 7: reparto.link.v1.Message.descriptions:type_name -> reparto.link.v1.Descriptions
+	3,  // 8: reparto.link.v1.Report.offers:type_name -> reparto.link.v1.Offer
+	2,  // 9: reparto.link.v1.Report.away:type_name -> reparto.link.v1.AwayWorker
+	5,  // 10: reparto.link.v1.Hello.journals:type_name -> reparto.link.v1.Journal
+	3,  // 11: reparto.link.v1.Running.offers:type_name -> reparto.link.v1.Offer
+	7,  // 12: reparto.link.v1.Running.tasks:type_name -> reparto.link.v1.RunningTask
+	11, // 13: reparto.link.v1.Assign.tasks:type_name -> reparto.link.v1.Task
+	19, // 14: reparto.link.v1.Assign.cancels:type_name -> reparto.link.v1.Cancel
+	9,  // 15: reparto.link.v1.Assign.bids:type_name -> reparto.link.v1.Bids
+	23, // 16: reparto.link.v1.Assign.output_acks:type_name -> reparto.link.v1.OutputAck
+	15, // 17: reparto.link.v1.Assign.saved:type_name -> reparto.link.v1.Saved
+	10, // 18: reparto.link.v1.Bids.bids:type_name -> reparto.link.v1.Bid
+	30, // 19: reparto.link.v1.Bids.released:type_name -> reparto.link.v1.Slots
+	35, // 20: reparto.link.v1.Task.metadata:type_name -> reparto.link.v1.Task.MetadataEntry
+	18, // 21: reparto.link.v1.Task.payload_blob:type_name -> reparto.link.v1.Blob
+	17, // 22: reparto.link.v1.Task.inputs:type_name -> reparto.link.v1.Input
+	13, // 23: reparto.link.v1.Task.steps:type_name -> reparto.link.v1.Step
+	12, // 24: reparto.link.v1.Task.signals:type_name -> reparto.link.v1.Signal
+	18, // 25: reparto.link.v1.Input.result_blob:type_name -> reparto.link.v1.Blob
+	36, // 26: reparto.link.v1.Input.result_headers:type_name -> reparto.link.v1.Input.ResultHeadersEntry
+	26, // 27: reparto.link.v1.Input.failure:type_name -> reparto.link.v1.Failure
+	24, // 28: reparto.link.v1.Results.results:type_name -> reparto.link.v1.Result
+	27, // 29: reparto.link.v1.Results.returned:type_name -> reparto.link.v1.Returned
+	28, // 30: reparto.link.v1.Results.lost:type_name -> reparto.link.v1.Lost
+	29, // 31: reparto.link.v1.Results.progress:type_name -> reparto.link.v1.Progress
+	30, // 32: reparto.link.v1.Results.slots:type_name -> reparto.link.v1.Slots
+	21, // 33: reparto.link.v1.Results.output:type_name -> reparto.link.v1.Output
+	14, // 34: reparto.link.v1.Results.saves:type_name -> reparto.link.v1.Save
+	22, // 35: reparto.link.v1.Output.items:type_name -> reparto.link.v1.OutputItem
+	26, // 36: reparto.link.v1.Result.failure:type_name -> reparto.link.v1.Failure
+	18, // 37: reparto.link.v1.Result.output_blob:type_name -> reparto.link.v1.Blob
+	16, // 38: reparto.link.v1.Result.suspend:type_name -> reparto.link.v1.Suspend
+	25, // 39: reparto.link.v1.Result.failed_steps:type_name -> reparto.link.v1.StepFailure
+	37, // 40: reparto.link.v1.Result.metadata:type_name -> reparto.link.v1.Result.MetadataEntry
+	34, // 41: reparto.link.v1.Descriptions.workers:type_name -> reparto.link.v1.Description
+	42, // [42:42] is the sub-list for method output_type
+	42, // [42:42] is the sub-list for method input_type
+	42, // [42:42] is the sub-list for extension type_name
+	42, // [42:42] is the sub-list for extension extendee
+	0,  // [0:42] is the sub-list for field type_name
 }
 
 func init() { file_reparto_link_v1_link_proto_init() }
@@ -3503,7 +3607,7 @@ func file_reparto_link_v1_link_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_reparto_link_v1_link_proto_rawDesc), len(file_reparto_link_v1_link_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   37,
+			NumMessages:   38,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -71,6 +71,11 @@ func (r *queueRound) detect(pool *dispatch.PoolFacts) {
 	switch {
 	case !pool.Paused && !q.HasWorker && !r.isOfferedByLink(pool.Function):
 		r.lacksWorker(pool)
+	case q.HeldSlots != nil:
+		held := q.HeldSlots
+		f := waiting(problem.SlotsHeld, pool, "slots", held.Slots, "held_for", problem.Rounded(held.For))
+		f.Subject = held.WorkerID
+		r.found.Add(f)
 	case pool.Unserved, pool.LacksCapacity(): // that problem has the same cause, and the better remedy
 	case pool.Paused:
 		r.found.Add(waiting(problem.Paused, pool))

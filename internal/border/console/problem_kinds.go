@@ -272,6 +272,13 @@ var problemLooks = map[problem.Kind]problemLook{
 		"arranque un trabajador que acepte más (reparto-worker --max-payload, MaxPayload en Go, max_payload en Python, " +
 			"maxPayload en TypeScript)",
 	},
+	problem.SlotsHeld: {
+		"Worker", toWorker,
+		"{{.function}}: hay peticiones abiertas que ocupan todas las plazas de {{.subject}} desde hace {{.held_for}}; " +
+			"sus plazas: {{.slots}}" + esWaiting,
+		"suba el valor de --slots de ese trabajador. Cada WebSocket o flujo de eventos ocupa una plaza, y un cliente " +
+			"MCP necesita tres cuando una herramienta le hace una pregunta",
+	},
 	problem.QueueGrowing: {
 		"WaitingKind", toQueue, "la cola de {{.function}} no deja de crecer, {{.growth}} más en medio minuto" + esWaiting,
 		"{{if .limited}}suba el límite que retiene las tareas{{else}}añada trabajadores{{end}}, o envíe menos tareas",

@@ -54,6 +54,8 @@ type QueueFacts struct {
 	// does not count.
 	HasWorker bool
 	Oversized task.Oversized
+	// HeldSlots is nil unless that is why some of the tasks wait.
+	HeldSlots *HeldSlots
 }
 
 // Overloaded says that the calls of a function start too late for their callers.
@@ -164,7 +166,7 @@ func (f *function) queueFacts(now time.Time) QueueFacts {
 	}
 	facts := QueueFacts{
 		Tasks: f.queue.len, Limited: f.queue.limited(), LongestWait: f.queue.longestWait(now), Growth: growth,
-		ExampleID: f.queue.exampleID(), Oversized: f.oversized(),
+		ExampleID: f.queue.exampleID(), Oversized: f.oversized(), HeldSlots: f.heldSlots(now),
 	}
 	for _, ses := range f.ring.Members {
 		if !ses.remote() && !ses.paused {
@@ -182,6 +184,9 @@ func (s *fairQueue) exampleID() string {
 			if q.head != nil && q.head.task.ID != "" {
 				return q.head.task.ID
 			}
+		}
+		for _, l := range k.lanes() {
+			return l.next().task.ID
 		}
 	}
 	return ""

@@ -49,6 +49,7 @@ const (
 
 	NoWorker        Kind = "no_worker"
 	Oversized       Kind = "oversized"
+	SlotsHeld       Kind = "slots_held"
 	QueueGrowing    Kind = "queue_growing"
 	Paused          Kind = "paused"
 	LongWait        Kind = "long_wait"
@@ -365,6 +366,14 @@ var Table = []Row{
 		Message: "a task waits because no connected worker accepts a payload of its size",
 		Text:    "the task {{.task_id}} of {{.function}} waits: it has {{.bytes}} bytes, and no worker accepts over {{.limit}}",
 		Remedy:  task.RaiseWorkerLimit,
+	},
+	{
+		Kind: SlotsHeld, Area: QueuesArea, Severity: Severe, Subject: "worker_id",
+		Message: "requests wait, because requests that stay open hold all slots of a worker",
+		Text: "{{.function}}: requests that stay open have held all slots of {{.subject}} for {{.held_for}}; " +
+			"its slots: {{.slots}}" + waiting,
+		Remedy: "raise that worker's --slots. Each WebSocket or event stream holds one slot, and an MCP client " +
+			"needs three when a tool asks it a question",
 	},
 	{
 		Kind: QueueGrowing, Area: QueuesArea, Severity: Severe, LogAfter: time.Minute,

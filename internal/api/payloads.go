@@ -272,6 +272,9 @@ func (s *Payloads) copied(ctx context.Context, b *task.Blob) ([]byte, error) {
 
 // submitBlob puts a result in the blob store into the response, or says where it is.
 func (s *Payloads) submitBlob(ctx context.Context, resp *pb.SubmitResponse, b *task.Blob, download bool) (err error) {
+	if deferResult(ctx, b, nil) {
+		return nil
+	}
 	if download {
 		resp.ResultDownload, err = s.download(ctx, b)
 	} else {

@@ -65,7 +65,12 @@ func (s *Tasks) RunTask(ctx context.Context, req *pb.RunTaskRequest) (*pb.RunTas
 // into a message.
 func (s *Tasks) withResult(ctx context.Context, r *task.Record) (t *pb.Task, err error) {
 	t = viewed(ctx, r, pb.TaskView_TASK_VIEW_BASIC)
-	if b := r.Outcome.Blob; b != nil && !t.ContentWithheld && b.Size <= int64(s.limits.MaxPayload) { // a larger one is only in the blob store
+	b := r.Outcome.Blob
+	if b == nil || t.ContentWithheld {
+		return t, nil
+	}
+	isDeferred := deferResult(ctx, b, new(labelOf(r)))
+	if !isDeferred && b.Size <= int64(s.limits.MaxPayload) { // a larger one is only in the blob store
 		t.Result, err = s.blobs.copied(ctx, b)
 	}
 	return t, err

@@ -63,7 +63,8 @@ func (s *Tasks) copyBlobs(ctx context.Context, t *pb.Task, r *task.Record, view 
 	if t.ContentWithheld {
 		return nil
 	}
-	if r.Outcome.Blob != nil && r.State.Terminal() {
+	hasLargeResult := r.Outcome.Blob != nil && r.State.Terminal()
+	if hasLargeResult && !deferResult(ctx, r.Outcome.Blob, new(labelOf(r))) {
 		if t.Result, err = s.blobs.copied(ctx, r.Outcome.Blob); err != nil {
 			return err
 		}

@@ -70,6 +70,8 @@ type problem struct {
 	TaskID    string `json:"task_id,omitempty"`
 	ErrorType string `json:"error_type,omitempty"`
 	Step      string `json:"step,omitempty"`
+	// ResultURL says where to get the result of a task that has succeeded in spite of the error.
+	ResultURL string `json:"result_url,omitempty"`
 }
 
 // statusOf maps codes to HTTP as Connect does.

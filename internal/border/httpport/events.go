@@ -119,12 +119,16 @@ func (s *events) task(t *pb.Task) error {
 		return s.write(": no change\n\n")
 	}
 	s.seen = id
-	if len(t.GetResult()) > maxEventResult {
+	isResultLeftOut := len(t.GetResult()) > maxEventResult
+	if isResultLeftOut {
 		t.Result = nil // the call made this message for this call alone
 	}
 	state, err := stateOf(t)
 	if err != nil {
 		return err
+	}
+	if isResultLeftOut {
+		state.ResultURL = resultPath(t.GetTaskId())
 	}
 	return s.send(id, "task", state)
 }

@@ -2,11 +2,14 @@ package httpport
 
 import (
 	"context"
+	"encoding/hex"
 	"encoding/json"
 	"net/http"
 	"unicode/utf8"
 
+	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
+	"reparto/internal/api"
 	"reparto/internal/text/visible"
 )
 
@@ -42,6 +45,7 @@ func (b *Border) streamFunction(w http.ResponseWriter, r *http.Request) error {
 	defer endPayload()
 	options := s.w.streamOptions(r)
 	options.HasStatus = true
+	ctx, large := b.services.DeferLargeResult(ctx)
 	var outcome *pb.SubmitResponse
 	err = b.stream(ctx, func(ctx context.Context) (err error) {
 		outcome, err = b.services.CallStreaming(ctx, req, options, s.pieces)
@@ -50,7 +54,11 @@ func (b *Border) streamFunction(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return s.end(r, err)
 	}
-	s.outcome(outcome)
+	if large.Exists() {
+		s.largeResult(ctx, outcome.GetTaskId(), large)
+	} else {
+		s.outcome(outcome)
+	}
 	return nil
 }
 
@@ -72,7 +80,8 @@ func streamRequest(r *http.Request) (*pb.SubmitRequest, error) {
 			"request; leave it out, or send a stored task to /v1/functions/NAME, and read /v1/tasks/ID/output")
 	}
 	req := t.Submit()
-	req.FailFast = t.Timeout == nil // as in runFunction
+	req.FailFast = t.Timeout == nil // as in runCall
+	req.DownloadResult = true
 	return req, nil
 }
 
@@ -92,11 +101,15 @@ func (s *events) pieces(pieces [][]byte) error {
 	return s.writeBytes(text)
 }
 
-// resultEvent is the data of the event that ends a whole answer. It has one of Text and Base64.
+// resultEvent is the data of the event that ends a whole answer. It has one of Text, Base64 and ResultURL.
 type resultEvent struct {
 	TaskID string  `json:"task_id"`
 	Text   *string `json:"text,omitempty"`
 	Base64 []byte  `json:"base64,omitempty"`
+	// ResultURL is a signed URL of the blob store. Size and SHA256, in hexadecimal, describe its content.
+	ResultURL string `json:"result_url,omitempty"`
+	Size      int64  `json:"size_bytes,omitempty"`
+	SHA256    string `json:"sha256,omitempty"`
 }
 
 // outcome ends the answer with a worker's verdict.
@@ -110,6 +123,30 @@ func (s *events) outcome(m *pb.SubmitResponse) {
 		_ = s.send("", "end", problemOf(id, failure)) // as before
 	default:
 		writeOutcome(s.w, id, nil, failure)
+	}
+}
+
+// largeResult ends the answer with a result in the blob store. The event has a URL instead of the result if that
+// exceeds the limit for payloads, or if the blob store fails.
+func (s *events) largeResult(ctx context.Context, id string, large *api.LargeResult) {
+	result, err := large.Bytes(ctx)
+	if err == nil {
+		s.outcome(&pb.SubmitResponse{TaskId: id, Result: result})
+		large.Discard(ctx, id)
+		return
+	}
+	event := resultEvent{TaskID: id, Size: large.Size(), SHA256: hex.EncodeToString(large.SHA256())}
+	if reasonOf(toConnect(err)) != string(reason.BlobMissing) {
+		event.ResultURL, err = large.URL(ctx)
+	}
+	switch {
+	case err == nil:
+		s.begin()
+		_ = s.send("", "result", event) // the stream ends anyway
+	case s.begun:
+		_ = s.send("", "end", undelivered(id, "", err)) // as before
+	default:
+		writeUndelivered(s.w, undelivered(id, "", err))
 	}
 }
 

@@ -30,11 +30,16 @@ type streamSocket struct {
 	written int
 }
 
-// streamOptions prepares the response for the pieces of a call, and returns the options of that call.
-func (w *response) streamOptions(r *http.Request) api.StreamOptions {
+// limitUnsent applies maxUnsent to the response.
+func (w *response) limitUnsent(r *http.Request) {
 	if r.ProtoMajor == 1 { // HTTP/2 has a window for each answer, and its connection serves others too
 		w.socket.conn, _ = r.Context().Value(connKey{}).(net.Conn)
 	}
+}
+
+// streamOptions prepares the response for the pieces of a call, and returns the options of that call.
+func (w *response) streamOptions(r *http.Request) api.StreamOptions {
+	w.limitUnsent(r)
 	o := api.StreamOptions{Interrupt: w.interrupt, SetDeadline: w.bePatientUntil}
 	if r.Pattern == forwardRoute { // its timeout is long by default, and a server has few slots
 		o.IdleLimit, o.Delivered = w.limit, func() uint64 { return listen.Delivered(w.socket.conn) }

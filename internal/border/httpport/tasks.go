@@ -3,14 +3,12 @@ package httpport
 import (
 	"context"
 	"encoding/json"
-	"fmt"
 	"net/http"
 	"strings"
 	"time"
 	"unicode/utf8"
 	"uuid"
 
-	"google.golang.org/grpc/codes"
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
@@ -88,6 +86,8 @@ func (b *Border) runDurable(w http.ResponseWriter, r *http.Request, t *pb.Enqueu
 	if unnamed { // chosen here, so that it is known even if RunTask fails
 		t.TaskId, t.FreshId = uuid.NewV7().String(), true
 	}
+	ctx, large := b.services.DeferLargeResult(r.Context())
+	r = r.WithContext(ctx)
 	var now *pb.Task
 	req := &pb.RunTaskRequest{Task: t, Wait: durationpb.New(max(wait, time.Millisecond))} // 0 would be the default
 	target := api.UploadTarget{Function: t.Function, TaskID: t.TaskId, IsJob: true}
@@ -106,9 +106,13 @@ func (b *Border) runDurable(w http.ResponseWriter, r *http.Request, t *pb.Enqueu
 		return err
 	}
 	if finished(now) && (wait > 0 || resp.GetExisted()) {
-		return writeResult(w, now)
+		err := b.sendResultOfJob(w, r, pb.TaskService_RunTask_FullMethodName, now, large)
+		isDownloadRefused := err != nil && large.Exists()
+		if !isDownloadRefused { // a refusal would look as if the job had not run
+			return err
+		}
 	}
-	w.Header().Set("Location", "/v1/tasks/"+parse.Segment(now.GetTaskId()))
+	w.Header().Set("Location", taskPath(now.GetTaskId()))
 	w.Header().Set(taskIDHeader, now.GetTaskId())
 	return writeTask(w, http.StatusAccepted, now)
 }
@@ -193,11 +197,12 @@ func (b *Border) getTask(w http.ResponseWriter, r *http.Request) error {
 }
 
 func (b *Border) getResult(w http.ResponseWriter, r *http.Request) error {
-	t, err := b.waited(r)
+	ctx, large := b.services.DeferLargeResult(r.Context())
+	t, err := b.waited(r.WithContext(ctx))
 	if err != nil {
 		return err
 	}
-	return writeResult(w, t)
+	return b.sendResultOfJob(w, r, pb.TaskService_WaitTask_FullMethodName, t, large)
 }
 
 func (b *Border) cancelTask(w http.ResponseWriter, r *http.Request) error {
@@ -325,9 +330,11 @@ func finished(t *pb.Task) bool { return t.GetState() >= pb.TaskState_TASK_STATE_
 // taskState is a task in JSON. Text repeats the result if that is text, since JSON has
 // bytes only in base64.
 type taskState struct {
-	Done bool            `json:"done"`
-	Text *string         `json:"text,omitempty"`
-	Task json.RawMessage `json:"task"`
+	Done bool    `json:"done"`
+	Text *string `json:"text,omitempty"`
+	// ResultURL is the path of a result that is too large for Task.
+	ResultURL string          `json:"result_url,omitempty"`
+	Task      json.RawMessage `json:"task"`
 	// Warning repeats warningHeader.
 	Warning string `json:"warning,omitempty"`
 	// The other fields are set only by a retry.
@@ -345,6 +352,9 @@ func stateOf(t *pb.Task) (taskState, error) {
 	if len(t.GetResult()) > 0 && utf8.Valid(t.GetResult()) {
 		s.Text = proto.String(string(t.GetResult()))
 	}
+	if t.GetResultBlob().GetSizeBytes() > int64(len(t.GetResult())) {
+		s.ResultURL = resultPath(t.GetTaskId())
+	}
 	var err error
 	s.Task, err = protoNames.Marshal(t)
 	return s, err
@@ -358,24 +368,4 @@ func writeTask(w http.ResponseWriter, status int, t *pb.Task) error {
 	s.Warning = w.Header().Get(warningHeader)
 	writeJSON(w, status, s)
 	return nil
-}
-
-// writeResult answers with the outcome of a durable task, as runFunction does for others.
-func writeResult(w http.ResponseWriter, t *pb.Task) error {
-	if size := t.GetResultBlob().GetSizeBytes(); size > int64(len(t.GetResult())) {
-		return api.NewRefusal(codes.FailedPrecondition, reason.ResultIsBlob, fmt.Sprintf("the result has %d bytes and is in the blob store; get it with: reparto wait -o FILE -- %s", size, t.GetTaskId()))
-	}
-	if t.GetContentWithheld() && t.GetState() == pb.TaskState_TASK_STATE_SUCCEEDED {
-		return api.NewRefusal(codes.PermissionDenied, reason.ContentWithheld, "the task has succeeded, but the caller may not see its result: give its principal payloads: true")
-	}
-	switch t.GetState() {
-	case pb.TaskState_TASK_STATE_SUCCEEDED, pb.TaskState_TASK_STATE_FAILED:
-		writeOutcome(w, t.GetTaskId(), t.GetResult(), t.GetFailure())
-		return nil
-	case pb.TaskState_TASK_STATE_CANCELLED:
-		return api.NewRefusal(codes.Canceled, reason.TaskCancelled, "the task was cancelled")
-	case pb.TaskState_TASK_STATE_EXPIRED:
-		return api.NewRefusal(codes.DeadlineExceeded, reason.TaskExpired, "the time limit of the task has passed")
-	}
-	return api.NewRefusal(codes.FailedPrecondition, reason.TaskNotFinished, "the task has no outcome yet: wait with ?wait=25s, or ask again later")
 }

@@ -9,7 +9,7 @@ import (
 	"reparto/internal/wire/loop"
 )
 
-// Need says whether a task needs an object of Put.
+// Need says whether a task needs an object that is passed to Release.
 type Need uint8
 
 // The needs.
@@ -58,9 +58,9 @@ func (rs *releases) take() (all []release) {
 	return all
 }
 
-// Release deletes an object of Put as soon as need returns Unneeded, or at once if need is nil. It makes the first try
-// itself, even if ctx has ended. Run makes the others. Only this process has made the object and knows its key, so no
-// copy of the store of tasks releases it.
+// Release deletes an object of Put, or the result of a call, as soon as need returns Unneeded, or at once if need is
+// nil. It makes the first try itself, even if ctx has ended. Run makes the others. The object was made for a request to
+// this process, so no copy of the store of tasks releases it.
 func (p *Payloads) Release(ctx context.Context, b task.Blob, need func(context.Context) Need) {
 	if need == nil {
 		need = func(context.Context) Need { return Unneeded }

@@ -44,7 +44,7 @@ func (s *search) deleteObjects(ctx context.Context) error {
 		if e.TaskID == "" {
 			continue // not an object of a balancer
 		}
-		needed := e.Used || time.Now().Before(e.KeepUntil)
+		needed := e.Used || time.Now().Before(e.KeepUntil) || s.p.pins.has(e.Key)
 		if k, _ := parseKey(e.Key); needed && !e.Foreign && k.made.Before(counted) {
 			used[k.owner] += e.Size
 		}

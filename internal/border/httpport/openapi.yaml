@@ -46,10 +46,11 @@ paths:
       responses:
         "200": {$ref: "#/components/responses/Result"}
         "202":
-          description: The task is stored and has no outcome yet.
+          description: The task is stored and has no outcome yet, or the balancer is too busy to send its large result.
           headers: {Location: {schema: {type: string}, description: Where to ask for it.}}
           content: {application/json: {schema: {$ref: "#/components/schemas/TaskState"}}}
         "422": {$ref: "#/components/responses/Failure"}
+        "502": {$ref: "#/components/responses/Undelivered"}
         default: {$ref: "#/components/responses/Error"}
   /v1/streams/{function}:
     post:
@@ -69,11 +70,13 @@ paths:
           description: |
             The data of an event is one line of JSON. The types are:
             data, for each piece, with text, or with base64 if it is not UTF-8;
-            result, the last one, with task_id and with text or base64;
+            result, the last one, with task_id and with text or base64. In place of a result above --max-payload it has
+            result_url, a signed URL of the blob store, with size_bytes and sha256 in hexadecimal;
             end, instead of result, with the reason and message of a failure or an error.
             The answer is whole only if result has come.
           content: {text/event-stream: {schema: {type: string}}}
         "422": {$ref: "#/components/responses/Failure"}
+        "502": {$ref: "#/components/responses/Undelivered"}
         default: {$ref: "#/components/responses/Error"}
   /v1/tasks:
     get:
@@ -133,6 +136,7 @@ paths:
         "200": {$ref: "#/components/responses/Result"}
         "409": {$ref: "#/components/responses/Error"}
         "422": {$ref: "#/components/responses/Failure"}
+        "502": {$ref: "#/components/responses/Undelivered"}
         default: {$ref: "#/components/responses/Error"}
   /v1/tasks/{id}/events:
     parameters: [{$ref: "#/components/parameters/ID"}]
@@ -315,7 +319,9 @@ components:
         is a Problem, which repeats its message and its reason as error.message and error.code.
       content: {"*/*": {}}
     Result:
-      description: The result of the task.
+      description: >
+        The result of the task, with a blob store of any size. If the blob store fails midway, or the result is
+        damaged there, the response ends before its Content-Length.
       headers: {Reparto-Task-Id: {schema: {type: string}}}
       content: {text/plain: {schema: {type: string}}, application/octet-stream: {schema: {type: string, format: binary}}}
     TaskState:
@@ -323,6 +329,9 @@ components:
       content: {application/json: {schema: {$ref: "#/components/schemas/TaskState"}}}
     Failure:
       description: The task failed, according to its worker.
+      content: {application/json: {schema: {$ref: "#/components/schemas/Problem"}}}
+    Undelivered:
+      description: The task has succeeded, but its result can't be read from the blob store.
       content: {application/json: {schema: {$ref: "#/components/schemas/Problem"}}}
     Error:
       description: The balancer has no verdict of a worker. Retry-After says whether another try may help.
@@ -339,6 +348,7 @@ components:
         step: {type: string, description: "Of a failed task: the handler's step whose error this is."}
         message: {type: string, description: For people.}
         task_id: {type: string}
+        result_url: {type: string, description: "With 502: where to get the result later, unless it is missing."}
     TaskState:
       type: object
       required: [done, task]
@@ -346,6 +356,7 @@ components:
         done: {type: boolean, description: The task has its outcome.}
         warning: {type: string, description: Names the query parameters that a POST has ignored.}
         text: {type: string, description: The result, if it is text.}
+        result_url: {type: string, description: "The path of the result, if that is too large for this answer."}
         task: {$ref: "#/components/schemas/Task"}
     Task:
       type: object

@@ -37,14 +37,15 @@ func TestForward_Cookies_ReturnOnlyToTheirServer(t *testing.T) {
 		_, _ = io.WriteString(w, "<!doctype html>")
 	}))
 	t.Cleanup(app.Close)
-	b := startBalancer(t, "", "--http-origin", app.URL)
+	appURL := strings.Replace(app.URL, "127.0.0.1", "localhost", 1) // the balancer's host
+	b := startBalancer(t, "", "--http-origin", appURL)
 	startCookieServer(b, "shop")
 	startCookieServer(b, "shop2")
 	w := openBrowser(t, b)
-	must(w, chromedp.Navigate(app.URL)) // cookies ignore ports, so this application shares them with the balancer
+	must(w, chromedp.Navigate(appURL)) // cookies ignore ports, so this application shares them with the balancer
 	w.await(`document.cookie = "sid=of-the-app; Path=/"`)
 
-	w.cookiesAt("/http/shop/deep/path", "sid=1; Path=/; Domain=127.0.0.1", `cart={"a":"é"}`, "__Host-id=2; Secure; Path=/")
+	w.cookiesAt("/http/shop/deep/path", "sid=1; Path=/; Domain=localhost", `cart={"a":"é"}`, "__Host-id=2; Secure; Path=/")
 	w.cookiesAt("/http/shop2/", "reparto~shop~sid=3; Path=/http/shop", "a=4, sid=5; Path=/", "=sid=6; Path=/")
 	for path, want := range map[string]string{
 		"/http/shop": `sid=1; cart={"a":"é"}; __Host-id=2`, "/http/shop2/a": "reparto~shop~sid=3",

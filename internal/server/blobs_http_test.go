@@ -19,6 +19,7 @@ import (
 	"github.com/go-jose/go-jose/v4/jwt"
 	"google.golang.org/grpc/metadata"
 
+	pb "reparto/gen/reparto/v1"
 	"reparto/internal/store/memory"
 	"reparto/internal/test/testkit"
 	"reparto/internal/test/testkit/servers"
@@ -125,10 +126,8 @@ func (a wholeAnswer) wantResult(result, contentType string) {
 func (d resultDoor) awaitNoObjects() {
 	d.t.Helper()
 	testkit.Eventually(d.t, "the blob store is empty", func() bool {
-		for range d.s.blobs.List(d.t.Context(), "", 1) {
-			return false
-		}
-		return true
+		page, err := pb.NewPayloadServiceClient(d.conn).ListBlobs(d.t.Context(), &pb.ListBlobsRequest{})
+		return err == nil && len(page.GetBlobs()) == 0
 	})
 }
 

@@ -120,7 +120,8 @@ func writeResult(w http.ResponseWriter, t *pb.Task) error {
 		return api.NewRefusal(codes.Canceled, reason.TaskCancelled, "the task was cancelled")
 	case pb.TaskState_TASK_STATE_EXPIRED:
 		return api.NewRefusal(codes.DeadlineExceeded, reason.TaskExpired, "the time limit of the task has passed")
+	default:
+		return api.NewRefusal(codes.FailedPrecondition, reason.TaskNotFinished,
+			"the task has no outcome yet: wait with ?wait=25s, or ask again later")
 	}
-	return api.NewRefusal(codes.FailedPrecondition, reason.TaskNotFinished,
-		"the task has no outcome yet: wait with ?wait=25s, or ask again later")
 }

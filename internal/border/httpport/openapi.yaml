@@ -304,6 +304,9 @@ paths:
     delete:
       summary: Send a DELETE to the server.
       responses: {default: {$ref: "#/components/responses/Forwarded"}}
+    options:
+      summary: Send an OPTIONS to the server, unless it is a browser's preflight.
+      responses: {default: {$ref: "#/components/responses/Forwarded"}}
 components:
   securitySchemes:
     token: {type: http, scheme: bearer, description: "Only if the balancer runs with --auth."}

@@ -47,7 +47,8 @@ func (bd *Bidding) challenge(b *bidder, ses *Session, own *entry) (_ *openBid, b
 	}
 	return bd.bestBid(b, func(bid *openBid) bool {
 		owed := bd.core.submittedFirst() && bid.Durable && own.d == nil
-		return !owed && bid.needsTurns(own) && ses.hasTag(bid.WorkerTag) && ring.Accepts(ses.MaxPayload, bid.PayloadBytes)
+		isAccepted := ses.hasTag(bid.WorkerTag) && ring.Accepts(ses.MaxPayload, bid.PayloadBytes)
+		return !owed && bid.needsTurns(own) && isAccepted
 	}), true
 }
 

@@ -166,7 +166,7 @@ func TestTags_MadeUpTags_CostNoMemory(t *testing.T) {
 			p.Cancel(p.now, p.request(fmt.Sprint("made-up-", i), task.Task{}), task.CancelClientGone)
 		}
 		if after := p.Tags.bytes(); after != before {
-			t.Errorf("while workers are expected for %v, the tags have grown from %d to %d bytes", expected, before, after)
+			t.Errorf("with a wait of %v, the tags have grown from %d to %d bytes", expected, before, after)
 		}
 	}
 }

@@ -130,7 +130,8 @@ func words(args []string) (names []string, set map[string]string) {
 	set = map[string]string{}
 	for _, a := range args {
 		key, value, ok := strings.Cut(a, "=")
-		if ok || slices.Contains([]string{"fail-fast", "retry", "unheard", "broken", "text", "counted", "relays", "relayed"}, key) {
+		flags := []string{"fail-fast", "retry", "unheard", "broken", "text", "counted", "relays", "relayed"}
+		if ok || slices.Contains(flags, key) {
 			set[key] = value
 		} else {
 			names = append(names, a)

@@ -1,5 +1,5 @@
-// Package llama serves llama.cpp, FastAPI and an MCP server to their clients, through the balancer and workers with
-// --forward. .ci/llama installs them all, and runs the tests.
+// Package llama serves llama.cpp, FastAPI, MCP servers, Socket.IO and express-session to their clients, through the
+// balancer and workers with --forward. .ci/llama installs them all, and runs the tests.
 package llama
 
 import (

@@ -1,11 +1,14 @@
-"""A server of the MCP SDK, at the port in the first argument."""
+"""A server of the MCP SDK, at the port in the first argument. A second argument is its name."""
 
 import sys
+from collections import Counter
 
 from mcp.server.fastmcp import Context, FastMCP
 from pydantic import BaseModel
 
-server = FastMCP("tools", host="127.0.0.1", port=int(sys.argv[1]))
+name = sys.argv[2] if len(sys.argv) > 2 else "tools"
+server = FastMCP(name, host="127.0.0.1", port=int(sys.argv[1]))
+visits = Counter()
 
 
 class Colour(BaseModel):
@@ -15,6 +18,13 @@ class Colour(BaseModel):
 @server.tool()
 def add(a: int, b: int) -> int:
     return a + b
+
+
+@server.tool()
+def visit(context: Context) -> dict[str, str | int]:
+    """Count the calls of this session."""
+    visits[context.session] += 1
+    return {"server": name, "visits": visits[context.session]}
 
 
 @server.tool()

@@ -223,3 +223,21 @@ func TestProblems_OpenRequestsHoldOneWorker_NamesTheCure(t *testing.T) {
 		b.wantListed()
 	})
 }
+
+func TestProblems_SessionsWaitForAPausedWorker_NamesThatWorker(t *testing.T) {
+	simulate(t, func(t *testing.T, at *site) {
+		b := at.observed(Options{})
+		b.forwardAs("other", 1)
+		down := b.forwardAs("down", 1)
+		down.SetPaused(true)
+		time.Sleep(time.Second)
+		waiting := b.ask(sessionRequest{of: "down"})
+		time.Sleep(20 * time.Second)
+		b.wantListed()
+		time.Sleep(25 * time.Second)
+		p := b.wantListed(problem.SessionsWait)[0]
+		wantTexts(t, p.GetProblem()+p.GetRemedy(), "/http/app", "server of down", "stop its worker")
+		down.leave()
+		wantAnswer(t, waiting, "other", 7*time.Second)
+	})
+}

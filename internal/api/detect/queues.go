@@ -71,6 +71,10 @@ func (r *queueRound) detect(pool *dispatch.PoolFacts) {
 	switch {
 	case !pool.Paused && !q.HasWorker && !r.isOfferedByLink(pool.Function):
 		r.lacksWorker(pool)
+	case q.PausedWorker != "" && !pool.Paused:
+		f := waiting(problem.SessionsWait, pool)
+		f.Subject = q.PausedWorker
+		r.found.Add(f)
 	case q.HeldSlots != nil:
 		held := q.HeldSlots
 		f := waiting(problem.SlotsHeld, pool, "slots", held.Slots, "held_for", problem.Rounded(held.For))

@@ -272,6 +272,11 @@ var problemLooks = map[problem.Kind]problemLook{
 		"arranque un trabajador que acepte más (reparto-worker --max-payload, MaxPayload en Go, max_payload en Python, " +
 			"maxPayload en TypeScript)",
 	},
+	problem.SessionsWait: {
+		"Worker", toWorker,
+		"{{.function}}: el servidor de {{.subject}} no está listo, y ningún otro puede atender sus sesiones" + esWaiting,
+		"vuelva a arrancar ese servidor, o detenga su trabajador para que otro servidor atienda a estos clientes",
+	},
 	problem.SlotsHeld: {
 		"Worker", toWorker,
 		"{{.function}}: hay peticiones abiertas que ocupan todas las plazas de {{.subject}} desde hace {{.held_for}}; " +

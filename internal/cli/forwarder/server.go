@@ -44,6 +44,7 @@ func (s *Server) Serve(ctx context.Context, log *slog.Logger, run func(context.C
 		server: s, log: log, transport: s.newTransport(s.KeepAlive), fresh: s.newTransport(false),
 		tag: forward.TagOf(s.WorkerID), monitor: s.newMonitor(s.newTransport(false), log),
 		dropped: forward.NewDropped(log, "a header of the server is not passed on to callers"),
+		atStop:  func(f func()) func() bool { return context.AfterFunc(ctx, f) },
 	}
 	defer h.transport.CloseIdleConnections()
 	stop := h.monitor.start(ctx)
@@ -51,8 +52,8 @@ func (s *Server) Serve(ctx context.Context, log *slog.Logger, run func(context.C
 	if !h.monitor.awaitReady(ctx) {
 		return nil
 	}
-	ctx = forward.WithReadiness(forward.AsForwarder(ctx), &h.monitor.readiness)
-	return run(ctx, worker.Handlers{s.Function: h.handle})
+	forwarding := forward.WithReadiness(forward.AsForwarder(ctx), &h.monitor.readiness)
+	return run(forwarding, worker.Handlers{s.Function: h.handle})
 }
 
 // URL returns the server's URL, as --forward takes it.

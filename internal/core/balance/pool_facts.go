@@ -56,6 +56,8 @@ type QueueFacts struct {
 	Oversized task.Oversized
 	// HeldSlots is nil unless that is why some of the tasks wait.
 	HeldSlots *HeldSlots
+	// PausedWorker is the ID of a paused worker for which tagged tasks wait, or empty.
+	PausedWorker string
 }
 
 // Overloaded says that the calls of a function start too late for their callers.
@@ -169,6 +171,9 @@ func (f *function) queueFacts(now time.Time) QueueFacts {
 		ExampleID: f.queue.exampleID(), Oversized: f.oversized(), HeldSlots: f.heldSlots(now),
 	}
 	for _, ses := range f.ring.Members {
+		if !ses.remote() && ses.paused && f.queue.targets[ses.Tag] != nil {
+			facts.PausedWorker = ses.WorkerID
+		}
 		if !ses.remote() && !ses.paused {
 			facts.HasWorker = true
 			break

@@ -49,6 +49,7 @@ const (
 
 	NoWorker        Kind = "no_worker"
 	Oversized       Kind = "oversized"
+	SessionsWait    Kind = "sessions_wait"
 	SlotsHeld       Kind = "slots_held"
 	QueueGrowing    Kind = "queue_growing"
 	Paused          Kind = "paused"
@@ -366,6 +367,12 @@ var Table = []Row{
 		Message: "a task waits because no connected worker accepts a payload of its size",
 		Text:    "the task {{.task_id}} of {{.function}} waits: it has {{.bytes}} bytes, and no worker accepts over {{.limit}}",
 		Remedy:  task.RaiseWorkerLimit,
+	},
+	{
+		Kind: SessionsWait, Area: QueuesArea, Severity: Severe, Subject: "worker_id", Delay: 30 * time.Second,
+		Message: "the requests of sessions wait for a server that is not ready",
+		Text:    "{{.function}}: the server of {{.subject}} is not ready, and no other may answer its sessions" + waiting,
+		Remedy:  "start that server again, or stop its worker, so that these callers get another server",
 	},
 	{
 		Kind: SlotsHeld, Area: QueuesArea, Severity: Severe, Subject: "worker_id",

@@ -6,6 +6,7 @@ import (
 	"net/http/cookiejar"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"reparto/internal/server"
 	"reparto/internal/test/testkit"
@@ -62,5 +63,39 @@ func TestSession_InACookie_CountsOnAtItsServer(t *testing.T) {
 	b.client.Jar, _ = cookiejar.New(nil)
 	for i, path := range []string{"/http/llm/cart/add", "/http/llm", "/http/llm/", "/http/llm/b", "/http/llm/c/d"} {
 		b.do("POST", path, "").want(t, 200, fmt.Sprint(i+1))
+	}
+}
+
+func TestMCPEvents_WorkerStops_EndAtOnceWhileOtherAnswersFinish(t *testing.T) {
+	b := startBalancer(t, server.Options{})
+	proceed := make(chan struct{})
+	s := startServer(t, "127.0.0.1:0", func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Content-Type", "text/event-stream")
+		say(w, "first")
+		await(r, proceed)
+		say(w, "last")
+	})
+	log, stop := b.runWorker(b.conn, s.URL+"/v1", worker.Options{Slots: 3, DrainTimeout: time.Hour})
+	log.WaitFor(t, "registered")
+	open := func(method string, headers ...string) *http.Response {
+		resp, err := b.open(method, "/http/llm/mcp", "", headers...)
+		if err != nil {
+			t.Fatal(err)
+		}
+		readPart(t, resp, "first")
+		return resp
+	}
+	const session = "Mcp-Session-Id: 1"
+	events, call, plain := open("GET", session), open("POST", session), open("GET") //nolint:bodyclose // read does
+	stopped := make(chan error, 1)
+	go func() { stopped <- stop() }()
+	if rest := read(events, nil); rest.body != "" || rest.err != nil {
+		t.Errorf("the events end with %q, %v", rest.body, rest.err)
+	}
+	close(proceed)
+	read(call, nil).want(t, 200, "last")
+	read(plain, nil).want(t, 200, "last")
+	if err := <-stopped; err != nil {
+		t.Error(err)
 	}
 }

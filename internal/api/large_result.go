@@ -39,18 +39,26 @@ type largeResultKey struct{}
 
 // DeferLargeResult returns a context with which Submit, CallStreaming, RunTask, GetTask and WaitTask leave a result in
 // the blob store out of their response. They set the LargeResult instead, if their caller may see the result.
+// The worker of a call uploads a result that exceeds the limit for payloads, even without download_result.
 func (s *Payloads) DeferLargeResult(ctx context.Context) (context.Context, *LargeResult) {
 	large := &LargeResult{s: s}
 	return context.WithValue(ctx, largeResultKey{}, large), large
 }
 
+// largeResultOf returns nil unless ctx is from DeferLargeResult.
+func largeResultOf(ctx context.Context) *LargeResult {
+	large, _ := ctx.Value(largeResultKey{}).(*LargeResult)
+	return large
+}
+
 // deferResult reports whether ctx is from DeferLargeResult, and then sets its LargeResult.
 func deferResult(ctx context.Context, b *task.Blob, job *label) bool {
-	large, isDeferred := ctx.Value(largeResultKey{}).(*LargeResult)
-	if isDeferred {
-		large.blob, large.job = b, job
+	large := largeResultOf(ctx)
+	if large == nil {
+		return false
 	}
-	return isDeferred
+	large.blob, large.job = b, job
+	return true
 }
 
 // Exists reports whether a response has left its result out.

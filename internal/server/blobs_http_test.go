@@ -1,6 +1,7 @@
 package server
 
 import (
+	"bytes"
 	"context"
 	"crypto/ed25519"
 	"crypto/sha256"
@@ -10,6 +11,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -26,7 +28,7 @@ import (
 	"reparto/worker"
 )
 
-// Results above inlineResult fit into no message, and workers upload those from a tenth of it.
+// Results above inlineResult fit into no message, and workers upload those of jobs from a tenth of it.
 const inlineResult = 100_000
 
 var (
@@ -172,6 +174,30 @@ func TestHTTPResult_InTheBlobStore_EachRouteReturnsIt(t *testing.T) {
 		}
 		d.do("GET", "/v1/tasks/job-4", "").want(http.StatusOK, results[4].content)
 	})
+}
+
+func TestHTTPResult_OfACall_IsUploadedOnlyAboveTheLimit(t *testing.T) {
+	o := Options{Blobs: Blobs{Location: "file:" + t.TempDir()}}
+	o.HTTP.Address = "127.0.0.1:0"
+	d := resultDoor{serve(t, o), t}
+	d.copies("")
+	repeat := func(_ context.Context, t worker.Task) ([]byte, error) {
+		size, err := strconv.Atoi(string(t.Payload))
+		return bytes.Repeat([]byte("x"), size), err
+	}
+	d.work(worker.Handlers{"repeat": repeat}, 1)
+
+	// With Idempotency-Key, an object would outlast its call.
+	const text, waits = "text/plain; charset=utf-8", "Reparto-Timeout: 1m"
+	fits, exceeds := strings.Repeat("x", 1_000_000), strings.Repeat("x", 5_000_000)
+	d.do("POST", "/v1/functions/repeat", "1000000", waits, "Idempotency-Key: handler").wantResult(fits, text)
+	d.do("POST", "/v1/functions/sum", fits, "Idempotency-Key: stream-handler").wantResult(fits, text)
+	for object := range d.s.blobs.List(t.Context(), "", 1) {
+		t.Errorf("the blob store has %+v", object)
+	}
+
+	d.do("POST", "/v1/functions/repeat", "5000000").wantResult(exceeds, text)
+	d.do("POST", "/v1/functions/sum", exceeds).wantResult(exceeds, text)
 }
 
 func TestHTTPResult_OfAStream_IsInItsEventOrAtAURL(t *testing.T) {

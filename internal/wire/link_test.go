@@ -28,7 +28,7 @@ func linkSamples() []*linkpb.Message {
 			Tasks: []*linkpb.Task{{}, {
 				TaskId: "t", Attempt: 2, Token: 3, Function: "sum", Payload: long, Metadata: map[string]string{"k": "v", "": ""}, Principal: "é",
 				Key: "acme", Priority: 5, RemainingUs: 1 << 50, AttemptRemainingUs: -1, Journal: 1 << 31,
-				PayloadBlob: &linkpb.Blob{Key: "day/t/x", SizeBytes: 1 << 40, Sha256: long[:32]}, TakesBlob: true,
+				PayloadBlob: &linkpb.Blob{Key: "day/t/x", SizeBytes: 1 << 40, Sha256: long[:32]}, TakesBlob: true, UploadResultAboveBytes: 1 << 33,
 			}, {}}}},
 		{Magic: 5, Assign: &linkpb.Assign{Number: 1, Tasks: many}},
 		{Magic: 5, Results: &linkpb.Results{}},

@@ -69,7 +69,7 @@ func samples() []proto.Message {
 		&pb.WorkResponse{Ack: &pb.Ack{WorkerId: "w"}},
 		&pb.WorkResponse{Heartbeat: &pb.Heartbeat{}, Drain: &pb.Drain{ReconnectAfterMs: 5, Leave: true}, AckedTokens: []uint64{1, 0, 1 << 63},
 			AssignTasks: []*pb.AssignTask{{}, {TaskId: "t", Attempt: 9, Token: 4, Function: "f", Payload: long, Metadata: pairs, TimeRemainingMs: 100, AttemptRemainingMs: 50,
-				PayloadDownload: &pb.Download{Url: "https://s3/x?y", SizeBytes: 1 << 40, Headers: pairs}, UploadResult: true}},
+				PayloadDownload: &pb.Download{Url: "https://s3/x?y", SizeBytes: 1 << 40, Headers: pairs}, UploadResult: true, UploadResultAboveBytes: 1 << 33}},
 			CancelTasks: []*pb.CancelTask{{}, {TaskId: "t", Token: 4, Reason: "DEADLINE"}}},
 		&pb.EnqueueRequest{Tasks: []*pb.EnqueueTask{
 			{}, {Function: "f", Payload: []byte("p"), TaskId: "t", Metadata: pairs, RunAt: timestamppb.New(time.Unix(5, 6)), Delay: durationpb.New(time.Second),

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"net/http"
+	"strconv"
 	"unicode/utf8"
 
 	"google.golang.org/grpc/codes"
@@ -45,6 +46,7 @@ func writeOutcome(w http.ResponseWriter, id string, result []byte, failure *pb.F
 		return
 	}
 	setResultHeaders(w.Header(), id, cmp.Or(w.Header().Get("Content-Type"), typeOfResult(result)))
+	w.Header().Set("Content-Length", strconv.Itoa(len(result)))
 	_, _ = w.Write(result) // fails if the client has disconnected
 }
 

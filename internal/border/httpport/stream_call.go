@@ -81,7 +81,6 @@ func streamRequest(r *http.Request) (*pb.SubmitRequest, error) {
 	}
 	req := t.Submit()
 	req.FailFast = t.Timeout == nil // as in runCall
-	req.DownloadResult = true
 	return req, nil
 }
 

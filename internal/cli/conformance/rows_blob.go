@@ -45,29 +45,50 @@ var blobRows = []Row{
 	}},
 	{"blob/result-by-reference", "The worker uploads a large result, completes the upload, and answers with `result_ref`.", may, func(x *scene) {
 		const size = 5000
-		var stored []byte
-		url := x.blobStore(func(_ http.ResponseWriter, r *http.Request) {
-			if body, err := io.ReadAll(r.Body); err == nil && r.Method == http.MethodPut {
-				x.post(func() { stored = body })
-			}
-		})
 		x.start(script.Worker{})
 		s, t := x.registration(), x.task(script.Action{Do: "big", N: size})
 		s.ack.Limits.MinBlobBytes, t.UploadResult = size, true
-		s.accept().assign(t)
-		upload := next(x, "PrepareUpload", &x.balancer.uploads)
-		q, sum := upload.request, sha256.Sum256(bytes.Repeat([]byte("x"), size))
-		x.check(q.Result && q.TaskId == t.TaskId && q.Function == function && q.SizeBytes == size && bytes.Equal(q.Sha256, sum[:]),
-			"PrepareUpload does not describe the result: {%v}", q)
-		upload.send(&pb.PrepareUploadResponse{Ref: "ref", TaskId: t.TaskId, Parts: []*pb.UploadPart{
-			{Url: url + "/result", Headers: blobSignature, SizeBytes: size, ExpireTime: timestamppb.New(time.Now().Add(time.Hour))},
-		}})
-		completion := next(x, "CompleteUpload", &x.balancer.completions)
-		equal(x, "the completed ref", completion.request.Ref, "ref")
-		x.check(sha256.Sum256(stored) == sum, "the store has %d bytes that are not the result", len(stored))
-		completion.send(&pb.CompleteUploadResponse{})
-		equal(x, "result_ref", s.result(t).ResultRef, "ref")
+		s.accept().uploadsResult(t, size)
 	}},
+	{"blob/result-above-limit", "With `upload_result_above_bytes`, the worker uploads only a larger result, " +
+		"whatever `min_blob_bytes` is.", may, func(x *scene) {
+		const limit = 5000
+		x.start(script.Worker{})
+		for _, minBlob := range []int64{limit / 2, limit * 2} {
+			s := x.registration()
+			s.ack.Limits.MinBlobBytes = minBlob
+			fits, exceeds := x.task(script.Action{Do: "big", N: limit}), x.task(script.Action{Do: "big", N: limit + 1})
+			fits.UploadResultAboveBytes, exceeds.UploadResultAboveBytes = limit, limit
+			s.accept().assign(fits)
+			equal(x, "bytes in the result", len(s.result(fits).Result), limit)
+			s.uploadsResult(exceeds, limit+1)
+			x.cut()
+		}
+	}},
+}
+
+// uploadsResult assigns t, whose action is "big" with this size, and checks that the worker uploads the result.
+func (s *session) uploadsResult(t *pb.AssignTask, size int64) {
+	x := s.x
+	var stored []byte
+	url := x.blobStore(func(_ http.ResponseWriter, r *http.Request) {
+		if body, err := io.ReadAll(r.Body); err == nil && r.Method == http.MethodPut {
+			x.post(func() { stored = body })
+		}
+	})
+	s.assign(t)
+	upload := next(x, "PrepareUpload", &x.balancer.uploads)
+	q, sum := upload.request, sha256.Sum256(bytes.Repeat([]byte("x"), int(size)))
+	x.check(q.Result && q.TaskId == t.TaskId && q.Function == function && q.SizeBytes == size && bytes.Equal(q.Sha256, sum[:]),
+		"PrepareUpload does not describe the result: {%v}", q)
+	upload.send(&pb.PrepareUploadResponse{Ref: "ref", TaskId: t.TaskId, Parts: []*pb.UploadPart{
+		{Url: url + "/result", Headers: blobSignature, SizeBytes: size, ExpireTime: timestamppb.New(time.Now().Add(time.Hour))},
+	}})
+	completion := next(x, "CompleteUpload", &x.balancer.completions)
+	equal(x, "the completed ref", completion.request.Ref, "ref")
+	x.check(sha256.Sum256(stored) == sum, "the store has %d bytes that are not the result", len(stored))
+	completion.send(&pb.CompleteUploadResponse{})
+	equal(x, "result_ref", s.result(t).ResultRef, "ref")
 }
 
 // blobStore starts an HTTP server and returns its URL.

@@ -75,6 +75,8 @@ type Work struct {
 	Last      bool  // a failure of this attempt uses up MaxAttempts
 	Counted   uint8 // one more than the attempts that have failed; 0: unknown
 	Deadline  time.Time
+	// UploadResultAbove is as in task.Task, and 0 if TakesBlob is set.
+	UploadResultAbove int
 	// AttemptMargin is how long before Deadline this attempt times out. 0: it may run
 	// until Deadline.
 	AttemptMargin time.Duration

@@ -42,6 +42,8 @@ type Assignment struct {
 	Counted  uint8
 	Metadata map[string]string
 	Deadline time.Time
+	// UploadResultAbove is as in task.Task, and at most Options.MaxPayload.
+	UploadResultAbove int
 	// AttemptMargin is how long before Deadline this attempt times out; 0: at Deadline.
 	AttemptMargin time.Duration
 	// Fetched means that payload and metadata were read from the store for this attempt.
@@ -81,9 +83,13 @@ func (d *Dispatcher) assign(e *balance.Effect) {
 		TaskID: e.TaskID, Attempt: e.Attempt, Token: e.Token, Last: e.Task.Last, Counted: e.Task.Counted,
 		Function: e.Task.Function, Payload: e.Task.Payload, Metadata: metadata, Deadline: d.clock.real(e.Task.Deadline),
 		AttemptMargin: e.Task.AttemptMargin, Origin: e.Task.Origin, Key: e.Task.Key, Priority: e.Task.Priority,
-		TakesBlob: e.Task.TakesBlob && ses.core.Blobs && d.opt.Blobs != nil, Blob: e.Task.Blob, TakesOutput: d.takesOutput(e),
+		Blob: e.Task.Blob, TakesOutput: d.takesOutput(e),
 		TakesSaves: ses.core.Saves && (e.Durable || e.Foreign && d.state.ForeignSaves(ses.core, e.Token).Receiver != nil), HasSaves: e.Task.HasSaves,
 		KeySeed: e.Task.KeySeed, Owner: e.Task.Owner, EnqueuedMicros: e.Task.EnqueuedMicros,
+	}
+	if ses.core.Blobs && d.opt.Blobs != nil {
+		a.TakesBlob = e.Task.TakesBlob
+		a.UploadResultAbove = min(e.Task.UploadResultAbove, d.opt.MaxPayload) // the owner's limit may be higher
 	}
 	if e.Foreign {
 		seed := d.delivery.seeds[e.Ref]

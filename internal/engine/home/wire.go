@@ -22,7 +22,7 @@ type wireTask struct {
 	Metadata                                                   map[string]string
 	Deadline                                                   time.Time
 	AttemptTimeout                                             time.Duration
-	MaxAttempts, Priority                                      int
+	MaxAttempts, Priority, UploadResultAbove                   int
 	Durable                                                    *wireDurable
 }
 
@@ -110,8 +110,8 @@ func wireTaskOf(t *task.Task) wireTask {
 	w := wireTask{
 		ID: t.ID, Owner: t.Owner, Key: t.Key, Function: t.Function, Fingerprint: string(t.Fingerprint),
 		OwnID: t.OwnID, FreshID: t.FreshID, FailFast: t.FailFast, TakesBlob: t.TakesBlob, AtMostOnce: t.AtMostOnce, HasOutput: t.HasOutput,
-		BlobIsBody: t.BlobIsBody,
-		HasSaves:   t.HasSaves, Foreign: t.Foreign, ForeignInputs: t.ForeignInputs, Payload: t.Payload, Metadata: t.Metadata, Deadline: t.Deadline,
+		BlobIsBody: t.BlobIsBody, UploadResultAbove: t.UploadResultAbove,
+		HasSaves: t.HasSaves, Foreign: t.Foreign, ForeignInputs: t.ForeignInputs, Payload: t.Payload, Metadata: t.Metadata, Deadline: t.Deadline,
 		AttemptTimeout: t.AttemptTimeout, MaxAttempts: t.MaxAttempts, Priority: t.Priority, Durable: wireDurableOf(t.Durable),
 		Paged: t.Paged, ForeignRepeat: t.ForeignRepeat, ForeignCounted: t.ForeignCounted,
 	}
@@ -125,8 +125,8 @@ func (w *wireTask) task() task.Task {
 	t := task.Task{
 		ID: w.ID, Owner: w.Owner, Key: w.Key, Function: w.Function, Fingerprint: task.Fingerprint(w.Fingerprint),
 		OwnID: w.OwnID, FreshID: w.FreshID, FailFast: w.FailFast, TakesBlob: w.TakesBlob, AtMostOnce: w.AtMostOnce, HasOutput: w.HasOutput,
-		BlobIsBody: w.BlobIsBody,
-		HasSaves:   w.HasSaves, Foreign: w.Foreign, ForeignInputs: w.ForeignInputs, Payload: w.Payload, Metadata: w.Metadata, Deadline: w.Deadline,
+		BlobIsBody: w.BlobIsBody, UploadResultAbove: w.UploadResultAbove,
+		HasSaves: w.HasSaves, Foreign: w.Foreign, ForeignInputs: w.ForeignInputs, Payload: w.Payload, Metadata: w.Metadata, Deadline: w.Deadline,
 		AttemptTimeout: w.AttemptTimeout, MaxAttempts: w.MaxAttempts, Priority: w.Priority, Durable: w.Durable.durable(),
 		Paged: w.Paged, ForeignRepeat: w.ForeignRepeat, ForeignCounted: w.ForeignCounted,
 	}

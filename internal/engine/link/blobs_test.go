@@ -76,3 +76,40 @@ func TestTask_PayloadInBlobStore_IsHandedOver(t *testing.T) {
 		})
 	}
 }
+
+func TestTask_UploadResultAbove_ReachesOnlyAPeerWithTheSameStore(t *testing.T) {
+	const ownersLimit = 1 << 20
+	for name, c := range map[string]struct {
+		store            string
+		peersLimit, want int
+	}{
+		"same store":               {"one", ownersLimit, ownersLimit},
+		"same store, higher limit": {"one", 2 * ownersLimit, ownersLimit},
+		"other store":              {"two", ownersLimit, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				n := newNetwork()
+				a := start(t, n, "a", dispatch.Options{Blobs: fakeBlobs{}, MaxPayload: ownersLimit}, Options{Blobs: "one"})
+				b := start(t, n, "b", dispatch.Options{Blobs: fakeBlobs{}, MaxPayload: c.peersLimit}, Options{Blobs: c.store})
+				w, err := b.Attach(dispatch.Registration{WorkerID: "w", Slots: 1, Functions: []string{"f"}, Blobs: true})
+				if err != nil {
+					t.Fatal(err)
+				}
+				meet()
+				tk := newTask("f")
+				tk.UploadResultAbove = ownersLimit
+				a.submit(t, newClient(), 1, tk)
+				var f dispatch.Frame
+				for len(f.Assign) == 0 {
+					if err := w.Next(&f); err != nil {
+						t.Fatal(err)
+					}
+				}
+				if got := f.Assign[0]; got.UploadResultAbove != c.want || got.TakesBlob {
+					t.Errorf("the worker got %+v, want UploadResultAbove %d", got, c.want)
+				}
+			})
+		})
+	}
+}

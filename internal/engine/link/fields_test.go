@@ -26,7 +26,7 @@ func (r *recorder) SubmitForeign(w dispatch.Waiter, batch []dispatch.ForeignSubm
 
 func TestHandover_EveryField_ReachesThePeer(t *testing.T) {
 	// Only the owner of a task reads these. Blobs, inputs, output and tags have tests of their own.
-	ownersOnly := []string{"OwnID", "FreshID", "FailFast", "BlobIsBody", "AtMostOnce", "Stream", "HasMethodLimit", "Relayed", "HasNoTimeLimit", "Foreign", "ForeignInputs", "ForeignRepeat", "ForeignCounted", "MaxAttempts", "Fingerprint", "Durable", "Blob", "TakesBlob", "HasOutput", "HasSaves", "Paged", "Request"}
+	ownersOnly := []string{"OwnID", "FreshID", "FailFast", "BlobIsBody", "AtMostOnce", "Stream", "HasMethodLimit", "Relayed", "HasNoTimeLimit", "Foreign", "ForeignInputs", "ForeignRepeat", "ForeignCounted", "MaxAttempts", "Fingerprint", "Durable", "Blob", "TakesBlob", "UploadResultAbove", "HasOutput", "HasSaves", "Paged", "Request"}
 	synctest.Test(t, func(t *testing.T) {
 		n := newNetwork()
 		a := start(t, n, "a", dispatch.Options{}, Options{})

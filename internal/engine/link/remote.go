@@ -127,6 +127,7 @@ func (r *remote) fill(m *linkpb.Assign, all []dispatch.Assignment) {
 		t.TaskId, t.Attempt, t.Token = a.TaskID, int32(a.Attempt), a.Token
 		t.Function, t.Payload, t.Metadata = a.Function, a.Payload, a.Metadata
 		t.PayloadBlob, t.TakesBlob, t.Inputs = nil, a.TakesBlob, inputsToWire(a.Inputs)
+		t.UploadResultAboveBytes = int64(a.UploadResultAbove)
 		t.TakesOutput, t.LastAttempt, t.CountedAttempt = a.TakesOutput, a.Last, int32(a.Counted)
 		// Not a.TakesSaves, which is that of the offer: the peer may choose a worker of another one.
 		t.TakesSaves, t.HasSaves, t.Steps = a.Origin.Durable, a.HasSaves, stepsToWire(a.Steps)

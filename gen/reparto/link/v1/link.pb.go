@@ -1092,6 +1092,8 @@ type Task struct {
 	PayloadBlob *Blob `protobuf:"bytes,12,opt,name=payload_blob,json=payloadBlob,proto3" json:"payload_blob,omitempty"`
 	// The worker may put the result there.
 	TakesBlob bool `protobuf:"varint,13,opt,name=takes_blob,json=takesBlob,proto3" json:"takes_blob,omitempty"`
+	// As in reparto.v1.AssignTask, in place of `takes_blob`. The peer lowers it to its own limit for results.
+	UploadResultAboveBytes int64 `protobuf:"varint,17,opt,name=upload_result_above_bytes,json=uploadResultAboveBytes,proto3" json:"upload_result_above_bytes,omitempty"`
 	// The owner stores the task's output.
 	TakesOutput bool `protobuf:"varint,14,opt,name=takes_output,json=takesOutput,proto3" json:"takes_output,omitempty"`
 	// As in AssignTask.
@@ -1250,6 +1252,13 @@ func (x *Task) GetTakesBlob() bool {
 		return x.TakesBlob
 	}
 	return false
+}
+
+func (x *Task) GetUploadResultAboveBytes() int64 {
+	if x != nil {
+		return x.UploadResultAboveBytes
+	}
+	return 0
 }
 
 func (x *Task) GetTakesOutput() bool {
@@ -3289,7 +3298,8 @@ const file_reparto_link_v1_link_proto_rawDesc = "" +
 	"\rpayload_bytes\x18\t \x01(\x05R\fpayloadBytes\x12\x1d\n" +
 	"\n" +
 	"worker_tag\x18\n" +
-	" \x01(\tR\tworkerTag\"\xd5\t\n" +
+	" \x01(\tR\tworkerTag\"\x90\n" +
+	"\n" +
 	"\x04Task\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\x05R\aattempt\x12\x14\n" +
@@ -3305,7 +3315,8 @@ const file_reparto_link_v1_link_proto_rawDesc = "" +
 	"\ajournal\x18\v \x01(\rR\ajournal\x128\n" +
 	"\fpayload_blob\x18\f \x01(\v2\x15.reparto.link.v1.BlobR\vpayloadBlob\x12\x1d\n" +
 	"\n" +
-	"takes_blob\x18\r \x01(\bR\ttakesBlob\x12!\n" +
+	"takes_blob\x18\r \x01(\bR\ttakesBlob\x129\n" +
+	"\x19upload_result_above_bytes\x18\x11 \x01(\x03R\x16uploadResultAboveBytes\x12!\n" +
 	"\ftakes_output\x18\x0e \x01(\bR\vtakesOutput\x12!\n" +
 	"\flast_attempt\x18\x0f \x01(\bR\vlastAttempt\x12'\n" +
 	"\x0fcounted_attempt\x18\x10 \x01(\x05R\x0ecountedAttempt\x12\x10\n" +

@@ -111,14 +111,13 @@ class Executor:
         ctx._stores_json_string = type(result) is JsonString
         if ctx._uploaded and ctx._uploaded[0] is result:
             return ctx._uploaded[1]
-        least = self._least_upload(ctx)
-        if isinstance(result, bytes) and not 0 < least <= len(result):
+        if isinstance(result, bytes) and not self.uploads(len(result), ctx):
             return result
         self.storing.add(ctx)
         try:
             ctx._raise_if_void()
             async with self._blobs.source(result) as source:
-                if 0 < least <= source.size:
+                if self.uploads(source.size, ctx):
                     request = PrepareUploadRequest(
                         function=ctx.function, task_id=ctx.task_id, result=True
                     )
@@ -140,16 +139,18 @@ class Executor:
 
         It blocks, and raises the `Fail` or `Retry` with which the attempt would end.
         """
-        if 0 < self._least_upload(ctx) <= len(result):
+        if self.uploads(len(result), ctx):
             stored = asyncio.run_coroutine_threadsafe(self.store(result, ctx), self._loop).result()
             if isinstance(stored, str):
                 ctx._uploaded = result, stored
         elif len(result) > (most := self._limits.max_result):
             raise _unfit.sdk_fail(too_large(len(result), most), reason="RESULT_TOO_LARGE")
 
-    def _least_upload(self, ctx: Context) -> int:
-        """Return the size from which a result is uploaded; 0 if none is."""
-        return self._limits.min_blob if ctx._assignment.upload_result else 0
+    def uploads(self, size: int, ctx: Context) -> bool:
+        """Report whether a result of this size goes to the blob store."""
+        if 0 < ctx._assignment.upload_result_above_bytes < size:
+            return True
+        return 0 < self._limits.min_blob <= size and ctx._assignment.upload_result
 
     def _call(self, handler: Handler, ctx: Context, payload: Any) -> Awaitable[Any]:
         in_thread = functools.partial(self._in_thread, handler, ctx)

@@ -341,7 +341,7 @@ class Pool:
                     if type(result) is not bytes or handler.returns is not bytes:
                         result = handler.encode_for(task, result)
                     is_plain = type(result) is bytes and not ctx._run
-                    if is_plain and not 0 < answers.min_blob <= len(result):
+                    if is_plain and not self._executor.uploads(len(result), ctx):
                         frame = result_frame(task.task_id, task.attempt, token, result)
                     else:
                         frame = _answers.frame_for(ctx, await self._executor.store(result, ctx))

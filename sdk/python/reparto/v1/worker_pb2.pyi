@@ -33,7 +33,7 @@ class Ack(_message.Message):
     def __init__(self, worker_id: _Optional[str] = ..., session_id: _Optional[str] = ..., heartbeat_interval_ms: _Optional[int] = ..., limits: _Optional[_Union[WorkerLimits, _Mapping]] = ..., server_id: _Optional[str] = ..., acknowledges_results: bool = ..., reconnect_window_ms: _Optional[int] = ..., claim_window_ms: _Optional[int] = ..., journals: bool = ..., features: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class AssignTask(_message.Message):
-    __slots__ = ["attempt", "attempt_remaining_ms", "counted_attempt", "enqueue_time_us", "function", "inputs", "journal", "journal_outdated", "key", "key_seed", "last_attempt", "metadata", "next_page", "owner", "payload", "payload_download", "priority", "repeat_failed", "repeat_steps", "signals", "steps", "takes_output", "takes_saves", "task_id", "time_remaining_ms", "token", "upload_result"]
+    __slots__ = ["attempt", "attempt_remaining_ms", "counted_attempt", "enqueue_time_us", "function", "inputs", "journal", "journal_outdated", "key", "key_seed", "last_attempt", "metadata", "next_page", "owner", "payload", "payload_download", "priority", "repeat_failed", "repeat_steps", "signals", "steps", "takes_output", "takes_saves", "task_id", "time_remaining_ms", "token", "upload_result", "upload_result_above_bytes"]
     class MetadataEntry(_message.Message):
         __slots__ = ["key", "value"]
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -67,6 +67,7 @@ class AssignTask(_message.Message):
     TASK_ID_FIELD_NUMBER: _ClassVar[int]
     TIME_REMAINING_MS_FIELD_NUMBER: _ClassVar[int]
     TOKEN_FIELD_NUMBER: _ClassVar[int]
+    UPLOAD_RESULT_ABOVE_BYTES_FIELD_NUMBER: _ClassVar[int]
     UPLOAD_RESULT_FIELD_NUMBER: _ClassVar[int]
     attempt: int
     attempt_remaining_ms: int
@@ -95,7 +96,8 @@ class AssignTask(_message.Message):
     time_remaining_ms: int
     token: int
     upload_result: bool
-    def __init__(self, task_id: _Optional[str] = ..., attempt: _Optional[int] = ..., token: _Optional[int] = ..., function: _Optional[str] = ..., payload: _Optional[bytes] = ..., metadata: _Optional[_Mapping[str, str]] = ..., time_remaining_ms: _Optional[int] = ..., attempt_remaining_ms: _Optional[int] = ..., payload_download: _Optional[_Union[_payload_pb2.Download, _Mapping]] = ..., upload_result: bool = ..., inputs: _Optional[_Iterable[_Union[_task_pb2.Input, _Mapping]]] = ..., steps: _Optional[_Iterable[_Union[Step, _Mapping]]] = ..., takes_output: bool = ..., key: _Optional[str] = ..., priority: _Optional[int] = ..., last_attempt: bool = ..., counted_attempt: _Optional[int] = ..., takes_saves: bool = ..., journal: _Optional[_Iterable[bytes]] = ..., journal_outdated: bool = ..., signals: _Optional[_Iterable[_Union[Signal, _Mapping]]] = ..., next_page: _Optional[bytes] = ..., repeat_failed: bool = ..., repeat_steps: _Optional[_Iterable[str]] = ..., key_seed: _Optional[bytes] = ..., owner: _Optional[str] = ..., enqueue_time_us: _Optional[int] = ...) -> None: ...
+    upload_result_above_bytes: int
+    def __init__(self, task_id: _Optional[str] = ..., attempt: _Optional[int] = ..., token: _Optional[int] = ..., function: _Optional[str] = ..., payload: _Optional[bytes] = ..., metadata: _Optional[_Mapping[str, str]] = ..., time_remaining_ms: _Optional[int] = ..., attempt_remaining_ms: _Optional[int] = ..., payload_download: _Optional[_Union[_payload_pb2.Download, _Mapping]] = ..., upload_result: bool = ..., upload_result_above_bytes: _Optional[int] = ..., inputs: _Optional[_Iterable[_Union[_task_pb2.Input, _Mapping]]] = ..., steps: _Optional[_Iterable[_Union[Step, _Mapping]]] = ..., takes_output: bool = ..., key: _Optional[str] = ..., priority: _Optional[int] = ..., last_attempt: bool = ..., counted_attempt: _Optional[int] = ..., takes_saves: bool = ..., journal: _Optional[_Iterable[bytes]] = ..., journal_outdated: bool = ..., signals: _Optional[_Iterable[_Union[Signal, _Mapping]]] = ..., next_page: _Optional[bytes] = ..., repeat_failed: bool = ..., repeat_steps: _Optional[_Iterable[str]] = ..., key_seed: _Optional[bytes] = ..., owner: _Optional[str] = ..., enqueue_time_us: _Optional[int] = ...) -> None: ...
 
 class BeginAgain(_message.Message):
     __slots__ = ["payload", "payload_mark", "undelivered"]

@@ -87,6 +87,7 @@ function readAssignTask(r: Reader, end: number): worker.AssignTask {
     attemptRemainingMs: 0n,
     payloadDownload: undefined,
     uploadResult: false,
+    uploadResultAboveBytes: 0n,
     inputs: [],
     steps: [],
     takesOutput: false,
@@ -118,6 +119,7 @@ function readAssignTask(r: Reader, end: number): worker.AssignTask {
       case 64: m.attemptRemainingMs = r.int64(); break;
       case 74: r.requireFirst(m.payloadDownload); m.payloadDownload = r.message(payload.DownloadSchema); break;
       case 80: m.uploadResult = r.bool(); break;
+      case 216: m.uploadResultAboveBytes = r.int64(); break;
       case 90: m.inputs.push(readInput(r, r.end())); break;
       case 98: m.steps.push(readStep(r, r.end())); break;
       case 104: m.takesOutput = r.bool(); break;

@@ -485,8 +485,9 @@ export const CollectBlobsResponseSchema: GenMessage<CollectBlobsResponse> = /*@_
  * instead of a payload: the balancer checks that the store has the whole payload.
  *
  * A WORKER that registers with `blobs` gets such payloads as `payload_download`. If an
- * assignment has `upload_result`, the worker may upload its result in the same way. It then
- * calls CompleteUpload, and answers with `result_ref`.
+ * assignment has `upload_result`, or its result exceeds `upload_result_above_bytes`, the worker
+ * may upload the result in the same way. It then calls CompleteUpload, and answers with
+ * `result_ref`.
  *
  * URLs are secrets: anyone who has one can use it until it expires. Don't log them.
  *

@@ -22,7 +22,7 @@ import (
 // notStored are the fields of a record that stores do not keep. All others must come back.
 var notStored = []string{
 	"TakesBlob", "BlobIsBody", "AtMostOnce", "Stream", "Foreign", "ForeignInputs", "ForeignRepeat", "ForeignCounted", "Outcome.LossCounted", // only of submitted tasks
-	"UploadResultAbove",                           // only of calls by plain HTTP
+	"UploadResultAbove", "Request", // only of calls by plain HTTP
 	"HasMethodLimit", "Relayed", "HasNoTimeLimit", // only of the calls of gRPC methods
 	"Outcome.Metadata", "Outcome.Failure.Status", "Attempts.Failure.Status", // only for a caller that waits
 	"Outcome.Failure.Stack",         // its attempt has it

@@ -1,6 +1,7 @@
 package balance
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 	"time"
@@ -171,15 +172,23 @@ func (f *function) queueFacts(now time.Time) QueueFacts {
 		ExampleID: f.queue.exampleID(), Oversized: f.oversized(), HeldSlots: f.heldSlots(now),
 	}
 	for _, ses := range f.ring.Members {
-		if !ses.remote() && ses.paused && f.queue.targets[ses.Tag] != nil {
-			facts.PausedWorker = ses.WorkerID
-		}
 		if !ses.remote() && !ses.paused {
 			facts.HasWorker = true
 			break
 		}
 	}
+	facts.PausedWorker = f.queue.pausedTarget()
 	return facts
+}
+
+// pausedTarget returns the least ID of a paused worker of this balancer for which tagged tasks wait, or "".
+func (s *fairQueue) pausedTarget() (workerID string) {
+	for _, t := range s.targets {
+		if ses := t.local(); ses != nil && ses.paused {
+			workerID = min(cmp.Or(workerID, ses.WorkerID), ses.WorkerID)
+		}
+	}
+	return workerID
 }
 
 // exampleID returns the ID of a task at the head of a queue, or "".

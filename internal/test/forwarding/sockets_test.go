@@ -166,6 +166,14 @@ func TestWebSocket_CallerIsGoneWhileTheServerOnlyWrites_FreesTheSlot(t *testing.
 	}
 }
 
+func TestWebSocket_ServerIgnoresTheCallersClose_FreesTheSlot(t *testing.T) {
+	b := startBalancer(t, server.Options{})
+	accepted, _ := b.serveSockets()
+	caller, _ := b.connect(accepted)
+	_ = caller.Close()
+	b.do("GET", "/http/llm/a", "").want(t, 200, "GET")
+}
+
 func TestWebSocket_ServerRefuses_CallerGetsThatAnswer(t *testing.T) {
 	b := startBalancer(t, server.Options{})
 	b.serve(func(w http.ResponseWriter, _ *http.Request) {

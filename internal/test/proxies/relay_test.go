@@ -95,15 +95,13 @@ func init() {
 
 // passInterop runs those of grpc-go's cases that need neither credentials nor a client's load balancer.
 func passInterop(t *testing.T, conn *grpc.ClientConn) {
-	type interopCase func(context.Context, testpb.TestServiceClient, ...grpc.CallOption)
-	for name, run := range map[string]interopCase{
+	cases := map[string]interopCase{
 		"empty_unary":                 interop.DoEmptyUnaryCall,
 		"large_unary":                 interop.DoLargeUnaryCall,
 		"client_streaming":            interop.DoClientStreaming,
 		"server_streaming":            interop.DoServerStreaming,
 		"ping_pong":                   interop.DoPingPong,
 		"empty_stream":                interop.DoEmptyStream,
-		"timeout_on_sleeping_server":  interop.DoTimeoutOnSleepingServer,
 		"cancel_after_begin":          interop.DoCancelAfterBegin,
 		"cancel_after_first_response": interop.DoCancelAfterFirstResponse,
 		"custom_metadata":             interop.DoCustomMetadata,
@@ -115,18 +113,25 @@ func passInterop(t *testing.T, conn *grpc.ClientConn) {
 		"unimplemented_service": func(ctx context.Context, _ testpb.TestServiceClient, _ ...grpc.CallOption) {
 			interop.DoUnimplementedService(ctx, testpb.NewUnimplementedServiceClient(conn))
 		},
-	} {
-		t.Run(name, func(t *testing.T) {
-			defer func() {
-				if failure := recover(); failure != nil {
-					t.Error(failure)
-				}
-			}()
-			ctx, cancel := context.WithTimeout(t.Context(), testkit.Patience)
-			defer cancel()
-			run(ctx, testpb.NewTestServiceClient(conn))
-		})
 	}
+	for name, run := range cases {
+		t.Run(name, func(t *testing.T) { run.pass(t, conn) })
+	}
+	// This one comes last: after its deadline of 1 ms, Caddy may avoid the balancer, which is a known fault.
+	t.Run("timeout_on_sleeping_server", func(t *testing.T) { interopCase(interop.DoTimeoutOnSleepingServer).pass(t, conn) })
+}
+
+type interopCase func(context.Context, testpb.TestServiceClient, ...grpc.CallOption)
+
+func (run interopCase) pass(t *testing.T, conn *grpc.ClientConn) {
+	defer func() {
+		if failure := recover(); failure != nil {
+			t.Error(failure)
+		}
+	}()
+	ctx, cancel := context.WithTimeout(t.Context(), testkit.Patience)
+	defer cancel()
+	run(ctx, testpb.NewTestServiceClient(conn))
 }
 
 func TestRelay_InteropCasesOfGRPCGo_PassWithItsUnchangedServer(t *testing.T) {

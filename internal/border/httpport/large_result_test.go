@@ -163,6 +163,9 @@ func (d *downloads) open(method, path string, headers ...string) *http.Response 
 		name, value, _ := strings.Cut(header, ": ")
 		req.Header.Set(name, value)
 	}
+	// The server must have finished the last request. Otherwise bufconn may apply a read deadline that the server has
+	// withdrawn, which cancels each further request of that connection.
+	synctest.Wait()
 	resp, err := d.client.Do(req)
 	if err != nil {
 		d.Fatal(err)

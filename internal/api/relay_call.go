@@ -18,8 +18,8 @@ import (
 // has ended.
 const verdictMargin = time.Second
 
-// relayedCall is one call of RelayMethod, or one WebSocket. Its goroutine waits for the verdict, while two others pass messages on.
-// These may outlast it, so they must not use the call, which a pool reuses.
+// relayedCall is one call of RelayMethod, or one WebSocket. Its goroutine waits for the verdict, while two others pass
+// messages on. These may outlast it, so they must not use the call, which a pool reuses.
 type relayedCall struct {
 	c       *call
 	m       *RelayedMethod

@@ -25,7 +25,7 @@ func TagIn(metadata map[string]string) string {
 }
 
 // StaysOpen reports whether a task is a request that probably waits for events: a GET that belongs to a session, or
-// that accepts an event stream. The metadata does not show whether a request is a WebSocket.
+// that accepts an event stream. For a WebSocket, see IsHandshake.
 func StaysOpen(function string, metadata map[string]string) bool {
 	if !IsFunction(function) || metadata[methodKey] != http.MethodGet {
 		return false

@@ -192,9 +192,7 @@ func TestHTTPResult_OfACall_IsUploadedOnlyAboveTheLimit(t *testing.T) {
 	fits, exceeds := strings.Repeat("x", 1_000_000), strings.Repeat("x", 5_000_000)
 	d.do("POST", "/v1/functions/repeat", "1000000", waits, "Idempotency-Key: handler").wantResult(fits, text)
 	d.do("POST", "/v1/functions/sum", fits, "Idempotency-Key: stream-handler").wantResult(fits, text)
-	for object, err := range d.s.blobs.List(t.Context(), "", 1) {
-		t.Errorf("the blob store has %+v, %v", object, err)
-	}
+	d.awaitNoObjects() // the balancer's check of the store has an object for a moment
 
 	d.do("POST", "/v1/functions/repeat", "5000000").wantResult(exceeds, text)
 	d.do("POST", "/v1/functions/sum", exceeds).wantResult(exceeds, text)

@@ -13,6 +13,7 @@ import (
 	url2 "net/url"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -108,6 +109,7 @@ func TestBlobs_LargePayload_GoesToAWorkerAndBack(t *testing.T) {
 		}
 	}
 	objects, err := filepath.Glob(filepath.Join(b.dir, "objects", "*", "*", "*"))
+	objects = slices.DeleteFunc(objects, func(name string) bool { return strings.Contains(name, "/doctor/") })
 	if err != nil || len(objects) != 8 { // payload and result of the two large sizes, twice
 		t.Errorf("the blob store has %d objects, %v", len(objects), err)
 	}

@@ -48,7 +48,8 @@ func startUploading(t *testing.T, changes ...func(*server.Options)) uploading {
 // parts returns the files that have the contents of objects, also unfinished ones.
 func (u uploading) parts() (names []string) {
 	_ = filepath.WalkDir(u.dir, func(name string, d fs.DirEntry, err error) error { // objects go meanwhile
-		if err == nil && !d.IsDir() && d.Name() != "+about" {
+		isProbe := strings.Contains(name, "/doctor/") // the balancer checks the store as it starts
+		if err == nil && !d.IsDir() && d.Name() != "+about" && !isProbe {
 			names = append(names, name)
 		}
 		return nil

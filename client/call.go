@@ -18,6 +18,7 @@ type call struct {
 	refused  bool      // by a stopping balancer that has not closed the stream yet
 	lingers  *lingers  // where it may still run; nil if its stream has not broken
 	settled  bool
+	method   *methodCall // nil unless the task is a call of Conn
 
 	out  Outcome
 	err  error

@@ -26,6 +26,9 @@ type inFlight struct {
 func (f *inFlight) settle(k *call, out Outcome, err error) {
 	k.settled, k.out, k.err = true, out, err
 	f.unwatch(k)
+	if k.method != nil {
+		k.method.mayHaveStarted = k.sent && !k.method.needsPlainCall
+	}
 	if k.fn != nil {
 		f.callbacks.add(k)
 	}

@@ -14,6 +14,7 @@ import (
 	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/wire"
+	"reparto/internal/wire/dial"
 )
 
 // streams keeps a stream to the balancer open while there are tasks, and fails tasks that
@@ -30,7 +31,9 @@ type streams struct {
 	stop       context.CancelFunc // nil until the first task
 	sleeping   bool               // run or the writer sleeps
 	accepting  bool               // a stream accepts tasks
-	lastErr    error              // why there is none
+	wanted     bool               // run must try to open a stream, although no task waits for one
+	refusedAt  time.Time          // when a stream was last refused for good
+	lastErr    error              // why no stream accepts tasks
 	drainedAt  time.Time          // when a balancer last answered DRAINING
 	cancels    []uint64           // numbers of tasks to cancel on the current stream
 	nextExpiry time.Time          // when expireLate scans again; zero if no task has a limit
@@ -55,6 +58,21 @@ func (st *streams) start() {
 	st.stop = stop
 	st.running.Go(func() { st.run(ctx) })
 	st.running.Go(func() { st.expireLate(ctx) })
+}
+
+// refusalPause is how long isAccepting asks for no stream after one was refused for good. For example, a connection has
+// no right to a stream if each call brings its own token, and the balancer logs every refusal.
+const refusalPause = time.Minute
+
+// isAccepting reports whether a stream accepts tasks now. If not, it has one opened for later calls. The caller holds
+// mu.
+func (st *streams) isAccepting() bool {
+	if !st.accepting && time.Since(st.refusedAt) >= refusalPause {
+		st.wanted = true
+		st.start()
+		st.wake()
+	}
+	return st.accepting
 }
 
 // cancel stops the stream and the goroutines in running, without waiting for them.
@@ -113,6 +131,7 @@ func (st *streams) run(ctx context.Context) {
 // failUnsent fails all tasks except those in flight on an older stream.
 func (st *streams) failUnsent(why *Error) {
 	st.mu.Lock()
+	st.wanted, st.refusedAt = false, time.Now()
 	over := st.inFlight.fail(func(k *call) error {
 		if k.sent {
 			return nil
@@ -135,8 +154,9 @@ func (st *streams) waitForTask(ctx context.Context, refused bool) bool {
 		st.mu.Lock()
 		st.cancels = st.cancels[:0] // of a closed stream: its end cancelled all its tasks
 		st.inFlight.compact()
-		st.sleeping = len(st.inFlight.pending) == 0 && (refused || !st.anyStranded())
-		asleep := st.sleeping
+		hasTasks := len(st.inFlight.pending) > 0 || !refused && st.anyStranded()
+		asleep := !hasTasks && !st.wanted
+		st.sleeping, st.wanted = asleep, false
 		st.mu.Unlock()
 		if !asleep {
 			return true
@@ -215,11 +235,15 @@ func (st *streams) serve(life context.Context) (useful bool, pause time.Duration
 	return useful, max(fromStatus(err).RetryAfter, s.retryAfter), err
 }
 
+// anyFrameSize replaces gRPC's default limit, which a frame with a method's largest response exceeds. Such a frame would
+// end the stream for all its tasks.
+var anyFrameSize = grpc.MaxCallRecvMsgSize(dial.MaxMessage)
+
 // open returns a stream and the limits that the balancer sent on it. It fails if they
 // don't arrive within the connect timeout, or if the balancer is too old.
 func (st *streams) open(ctx context.Context, cancel context.CancelFunc) (pb.TaskService_SubmitStreamClient, *pb.ClientLimits, error) {
 	opening := time.AfterFunc(st.opt.connectTimeout, cancel)
-	stream, err := st.tasks.SubmitStream(ctx, grpc.ForceCodecV2(wire.Codec{}))
+	stream, err := st.tasks.SubmitStream(ctx, grpc.ForceCodecV2(wire.Codec{}), anyFrameSize)
 	var first *pb.SubmitStreamResponse
 	if err == nil {
 		first, err = stream.Recv()
@@ -253,6 +277,9 @@ func (st *streams) afterBreak(s *session, err error) (useful bool) {
 	over := st.inFlight.fail(func(k *call) error {
 		if k.sent && k.on != s || s.retired && !k.sent {
 			return nil // it is on another stream, or waits for one
+		}
+		if k.sent && k.method != nil && !untaken {
+			return withUnknownFate(fromStatus(err))
 		}
 		if k.sent && !k.task.Idempotent && !untaken {
 			if k.lingers = s.lingering(k, err); k.lingers == nil {

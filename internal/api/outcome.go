@@ -1,6 +1,7 @@
 package api
 
 import (
+	"errors"
 	"unicode/utf8"
 
 	pb "reparto/gen/reparto/v1"
@@ -14,7 +15,9 @@ type Answer struct {
 	TaskID  string
 	Outcome task.Outcome
 	Text    bool // the client sent text and expects text
-	Err     error
+	// IsMethodCall is StreamTask.method_call.
+	IsMethodCall bool
+	Err          error
 }
 
 // Size returns the approximate size of the answer in bytes, in memory and in a frame.
@@ -29,6 +32,10 @@ func (a *Answer) Size() int {
 // Fill writes an answer into a message, which must be empty.
 func (s *Tasks) Fill(to *pb.StreamOutcome, a *Answer) {
 	to.Number, to.TaskId = a.Number, a.TaskID
+	if a.IsMethodCall && errors.Is(a.Err, ErrNeedsPlainCall) {
+		to.NeedsPlainCall = true
+		return
+	}
 	if a.Err == nil {
 		a.Err = NoVerdict(&a.Outcome)
 	}
@@ -37,10 +44,19 @@ func (s *Tasks) Fill(to *pb.StreamOutcome, a *Answer) {
 	}
 	if a.Err != nil {
 		to.Error = FrameError(a.Err)
-		return
+	} else {
+		to.Attempt, to.WorkerId = int32(a.Outcome.Attempt), a.Outcome.WorkerID
+		s.log.sent(a.TaskID)
 	}
-	to.Attempt, to.WorkerId = int32(a.Outcome.Attempt), a.Outcome.WorkerID
-	s.log.sent(a.TaskID)
+	if a.IsMethodCall {
+		fillMethodCall(to, a)
+	} else if a.Err == nil {
+		fillTask(to, a)
+	}
+}
+
+// fillTask completes the outcome of an ordinary task that has a worker's verdict.
+func fillTask(to *pb.StreamOutcome, a *Answer) {
 	if to.Failure = failureToWire(a.Outcome.Failure); to.Failure != nil {
 		return
 	}

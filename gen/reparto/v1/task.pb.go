@@ -1072,8 +1072,17 @@ type StreamTask struct {
 	Priority         int32 `protobuf:"varint,11,opt,name=priority,proto3" json:"priority,omitempty"`
 	// In milliseconds: how long the task goes on after the stream has broken. A task in
 	// `cancel_numbers` is cancelled at once.
-	LingerMs      int64  `protobuf:"varint,15,opt,name=linger_ms,json=lingerMs,proto3" json:"linger_ms,omitempty"`
-	Key           string `protobuf:"bytes,30,opt,name=key,proto3" json:"key,omitempty"`
+	LingerMs int64  `protobuf:"varint,15,opt,name=linger_ms,json=lingerMs,proto3" json:"linger_ms,omitempty"`
+	Key      string `protobuf:"bytes,30,opt,name=key,proto3" json:"key,omitempty"`
+	// The task is a call of a worker's unary gRPC method, and the balancer treats it like a plain call of that method.
+	// `function` is the method's full name, `payload` the request, and `timeout_ms` the time until the call's deadline.
+	// `metadata` has the call's metadata, written as under SERVICES in worker.proto, but with the prefix on every name,
+	// and with the names that begin with reparto-. The call also gets the metadata of the stream itself, except its trace
+	// context. Set no other field but `number`.
+	//
+	// The outcome has `result`, `status` and `metadata`, or else `needs_plain_call`. To keep the promise that a call
+	// starts at most once, send a call again only after `needs_plain_call`, or after DRAINING without attempts.
+	MethodCall    bool `protobuf:"varint,31,opt,name=method_call,json=methodCall,proto3" json:"method_call,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1206,6 +1215,13 @@ func (x *StreamTask) GetKey() string {
 		return x.Key
 	}
 	return ""
+}
+
+func (x *StreamTask) GetMethodCall() bool {
+	if x != nil {
+		return x.MethodCall
+	}
+	return false
 }
 
 type isStreamTask_OptionalText interface {
@@ -1412,8 +1428,17 @@ type StreamOutcome struct {
 	WorkerId string `protobuf:"bytes,8,opt,name=worker_id,json=workerId,proto3" json:"worker_id,omitempty"`
 	// As in TaskResult.
 	ResultJsonString bool `protobuf:"varint,9,opt,name=result_json_string,json=resultJsonString,proto3" json:"result_json_string,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// Of a `method_call`: the google.rpc.Status that a plain call would have got. Empty: OK. `failure` is never set, and
+	// `error` is also set if no worker has answered.
+	Status []byte `protobuf:"bytes,10,opt,name=status,proto3" json:"status,omitempty"`
+	// Of a `method_call`: its headers and trailers, as under SERVICES in worker.proto.
+	Metadata map[string]string `protobuf:"bytes,11,rep,name=metadata,proto3" json:"metadata,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// Of a `method_call`: the call has not started, and must be made as a plain gRPC call. That holds if no worker has
+	// offered the method as a unary one, if the call has a reparto-task-id or other credentials than the stream, if call
+	// and stream have metadata of the same name, and if the stream has an authorization for the service.
+	NeedsPlainCall bool `protobuf:"varint,12,opt,name=needs_plain_call,json=needsPlainCall,proto3" json:"needs_plain_call,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *StreamOutcome) Reset() {
@@ -1514,6 +1539,27 @@ func (x *StreamOutcome) GetWorkerId() string {
 func (x *StreamOutcome) GetResultJsonString() bool {
 	if x != nil {
 		return x.ResultJsonString
+	}
+	return false
+}
+
+func (x *StreamOutcome) GetStatus() []byte {
+	if x != nil {
+		return x.Status
+	}
+	return nil
+}
+
+func (x *StreamOutcome) GetMetadata() map[string]string {
+	if x != nil {
+		return x.Metadata
+	}
+	return nil
+}
+
+func (x *StreamOutcome) GetNeedsPlainCall() bool {
+	if x != nil {
+		return x.NeedsPlainCall
 	}
 	return false
 }
@@ -7303,7 +7349,7 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\x06status\x18# \x01(\fR\x06status\"j\n" +
 	"\x13SubmitStreamRequest\x12,\n" +
 	"\x05tasks\x18\x01 \x03(\v2\x16.reparto.v1.StreamTaskR\x05tasks\x12%\n" +
-	"\x0ecancel_numbers\x18\x02 \x03(\x04R\rcancelNumbers\"\xf1\x03\n" +
+	"\x0ecancel_numbers\x18\x02 \x03(\x04R\rcancelNumbers\"\x92\x04\n" +
 	"\n" +
 	"StreamTask\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x1a\n" +
@@ -7320,7 +7366,9 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	" \x01(\bR\bfailFast\x12\x1a\n" +
 	"\bpriority\x18\v \x01(\x05R\bpriority\x12\x1b\n" +
 	"\tlinger_ms\x18\x0f \x01(\x03R\blingerMs\x12\x10\n" +
-	"\x03key\x18\x1e \x01(\tR\x03key\x1a;\n" +
+	"\x03key\x18\x1e \x01(\tR\x03key\x12\x1f\n" +
+	"\vmethod_call\x18\x1f \x01(\bR\n" +
+	"methodCall\x1a;\n" +
 	"\rMetadataEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\x0f\n" +
@@ -7337,7 +7385,7 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\x0emax_timeout_ms\x18\x06 \x01(\x03R\fmaxTimeoutMs\x122\n" +
 	"\x15heartbeat_interval_ms\x18\a \x01(\x03R\x13heartbeatIntervalMs\x12\x1a\n" +
 	"\bfeatures\x18\b \x03(\tR\bfeatures\x12-\n" +
-	"\x12answers_heartbeats\x18\t \x01(\bR\x11answersHeartbeats\"\xbc\x02\n" +
+	"\x12answers_heartbeats\x18\t \x01(\bR\x11answersHeartbeats\"\x80\x04\n" +
 	"\rStreamOutcome\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x17\n" +
 	"\atask_id\x18\x02 \x01(\tR\x06taskId\x12\x16\n" +
@@ -7347,7 +7395,14 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\x05error\x18\x06 \x01(\v2\x11.reparto.v1.ErrorR\x05error\x12\x18\n" +
 	"\aattempt\x18\a \x01(\x05R\aattempt\x12\x1b\n" +
 	"\tworker_id\x18\b \x01(\tR\bworkerId\x12,\n" +
-	"\x12result_json_string\x18\t \x01(\bR\x10resultJsonStringB\x0f\n" +
+	"\x12result_json_string\x18\t \x01(\bR\x10resultJsonString\x12\x16\n" +
+	"\x06status\x18\n" +
+	" \x01(\fR\x06status\x12C\n" +
+	"\bmetadata\x18\v \x03(\v2'.reparto.v1.StreamOutcome.MetadataEntryR\bmetadata\x12(\n" +
+	"\x10needs_plain_call\x18\f \x01(\bR\x0eneedsPlainCall\x1a;\n" +
+	"\rMetadataEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\x0f\n" +
 	"\roptional_text\"\xed\x01\n" +
 	"\x05Error\x12\x12\n" +
 	"\x04code\x18\x01 \x01(\x05R\x04code\x12\x16\n" +
@@ -7957,7 +8012,7 @@ func file_reparto_v1_task_proto_rawDescGZIP() []byte {
 }
 
 var file_reparto_v1_task_proto_enumTypes = make([]protoimpl.EnumInfo, 6)
-var file_reparto_v1_task_proto_msgTypes = make([]protoimpl.MessageInfo, 82)
+var file_reparto_v1_task_proto_msgTypes = make([]protoimpl.MessageInfo, 83)
 var file_reparto_v1_task_proto_goTypes = []any{
 	(TaskState)(0),                     // 0: reparto.v1.TaskState
 	(StepKind)(0),                      // 1: reparto.v1.StepKind
@@ -8042,23 +8097,24 @@ var file_reparto_v1_task_proto_goTypes = []any{
 	nil,                                // 80: reparto.v1.SubmitRequest.MetadataEntry
 	nil,                                // 81: reparto.v1.SubmitResponse.MetadataEntry
 	nil,                                // 82: reparto.v1.StreamTask.MetadataEntry
-	nil,                                // 83: reparto.v1.Error.MetadataEntry
-	nil,                                // 84: reparto.v1.EnqueueTask.MetadataEntry
-	nil,                                // 85: reparto.v1.Callback.MetadataEntry
-	nil,                                // 86: reparto.v1.Task.MetadataEntry
-	nil,                                // 87: reparto.v1.TaskFilter.MetadataEntry
-	(*durationpb.Duration)(nil),        // 88: google.protobuf.Duration
-	(*Download)(nil),                   // 89: reparto.v1.Download
-	(*timestamppb.Timestamp)(nil),      // 90: google.protobuf.Timestamp
-	(*Blob)(nil),                       // 91: reparto.v1.Blob
+	nil,                                // 83: reparto.v1.StreamOutcome.MetadataEntry
+	nil,                                // 84: reparto.v1.Error.MetadataEntry
+	nil,                                // 85: reparto.v1.EnqueueTask.MetadataEntry
+	nil,                                // 86: reparto.v1.Callback.MetadataEntry
+	nil,                                // 87: reparto.v1.Task.MetadataEntry
+	nil,                                // 88: reparto.v1.TaskFilter.MetadataEntry
+	(*durationpb.Duration)(nil),        // 89: google.protobuf.Duration
+	(*Download)(nil),                   // 90: reparto.v1.Download
+	(*timestamppb.Timestamp)(nil),      // 91: google.protobuf.Timestamp
+	(*Blob)(nil),                       // 92: reparto.v1.Blob
 }
 var file_reparto_v1_task_proto_depIdxs = []int32{
 	80,  // 0: reparto.v1.SubmitRequest.metadata:type_name -> reparto.v1.SubmitRequest.MetadataEntry
-	88,  // 1: reparto.v1.SubmitRequest.timeout:type_name -> google.protobuf.Duration
-	88,  // 2: reparto.v1.SubmitRequest.attempt_timeout:type_name -> google.protobuf.Duration
-	88,  // 3: reparto.v1.SubmitRequest.linger:type_name -> google.protobuf.Duration
+	89,  // 1: reparto.v1.SubmitRequest.timeout:type_name -> google.protobuf.Duration
+	89,  // 2: reparto.v1.SubmitRequest.attempt_timeout:type_name -> google.protobuf.Duration
+	89,  // 3: reparto.v1.SubmitRequest.linger:type_name -> google.protobuf.Duration
 	10,  // 4: reparto.v1.SubmitResponse.failure:type_name -> reparto.v1.Failure
-	89,  // 5: reparto.v1.SubmitResponse.result_download:type_name -> reparto.v1.Download
+	90,  // 5: reparto.v1.SubmitResponse.result_download:type_name -> reparto.v1.Download
 	81,  // 6: reparto.v1.SubmitResponse.metadata:type_name -> reparto.v1.SubmitResponse.MetadataEntry
 	9,   // 7: reparto.v1.StreamCallResponse.pieces:type_name -> reparto.v1.Piece
 	7,   // 8: reparto.v1.StreamCallResponse.outcome:type_name -> reparto.v1.SubmitResponse
@@ -8068,179 +8124,180 @@ var file_reparto_v1_task_proto_depIdxs = []int32{
 	15,  // 12: reparto.v1.SubmitStreamResponse.outcomes:type_name -> reparto.v1.StreamOutcome
 	10,  // 13: reparto.v1.StreamOutcome.failure:type_name -> reparto.v1.Failure
 	16,  // 14: reparto.v1.StreamOutcome.error:type_name -> reparto.v1.Error
-	83,  // 15: reparto.v1.Error.metadata:type_name -> reparto.v1.Error.MetadataEntry
-	18,  // 16: reparto.v1.EnqueueRequest.tasks:type_name -> reparto.v1.EnqueueTask
-	84,  // 17: reparto.v1.EnqueueTask.metadata:type_name -> reparto.v1.EnqueueTask.MetadataEntry
-	90,  // 18: reparto.v1.EnqueueTask.run_at:type_name -> google.protobuf.Timestamp
-	88,  // 19: reparto.v1.EnqueueTask.delay:type_name -> google.protobuf.Duration
-	24,  // 20: reparto.v1.EnqueueTask.backoff:type_name -> reparto.v1.Backoff
-	88,  // 21: reparto.v1.EnqueueTask.attempt_timeout:type_name -> google.protobuf.Duration
-	90,  // 22: reparto.v1.EnqueueTask.expire_time:type_name -> google.protobuf.Timestamp
-	88,  // 23: reparto.v1.EnqueueTask.time_to_live:type_name -> google.protobuf.Duration
-	88,  // 24: reparto.v1.EnqueueTask.retention:type_name -> google.protobuf.Duration
-	88,  // 25: reparto.v1.EnqueueTask.failed_retention:type_name -> google.protobuf.Duration
-	23,  // 26: reparto.v1.EnqueueTask.on_finish:type_name -> reparto.v1.Callback
-	19,  // 27: reparto.v1.EnqueueTask.after:type_name -> reparto.v1.After
-	88,  // 28: reparto.v1.EnqueueTask.age:type_name -> google.protobuf.Duration
-	0,   // 29: reparto.v1.Input.state:type_name -> reparto.v1.TaskState
-	89,  // 30: reparto.v1.Input.result_download:type_name -> reparto.v1.Download
-	10,  // 31: reparto.v1.Input.failure:type_name -> reparto.v1.Failure
-	0,   // 32: reparto.v1.Cause.state:type_name -> reparto.v1.TaskState
-	10,  // 33: reparto.v1.Cause.failure:type_name -> reparto.v1.Failure
-	85,  // 34: reparto.v1.Callback.metadata:type_name -> reparto.v1.Callback.MetadataEntry
-	88,  // 35: reparto.v1.Backoff.initial:type_name -> google.protobuf.Duration
-	88,  // 36: reparto.v1.Backoff.maximum:type_name -> google.protobuf.Duration
-	28,  // 37: reparto.v1.EnqueueResponse.results:type_name -> reparto.v1.Enqueued
-	18,  // 38: reparto.v1.EnqueueStreamRequest.tasks:type_name -> reparto.v1.EnqueueTask
-	28,  // 39: reparto.v1.EnqueueStreamResponse.results:type_name -> reparto.v1.Enqueued
-	16,  // 40: reparto.v1.Enqueued.error:type_name -> reparto.v1.Error
-	0,   // 41: reparto.v1.Enqueued.state:type_name -> reparto.v1.TaskState
-	90,  // 42: reparto.v1.Enqueued.run_at:type_name -> google.protobuf.Timestamp
-	0,   // 43: reparto.v1.Task.state:type_name -> reparto.v1.TaskState
-	90,  // 44: reparto.v1.Task.enqueue_time:type_name -> google.protobuf.Timestamp
-	90,  // 45: reparto.v1.Task.run_at:type_name -> google.protobuf.Timestamp
-	90,  // 46: reparto.v1.Task.expire_time:type_name -> google.protobuf.Timestamp
-	90,  // 47: reparto.v1.Task.finish_time:type_name -> google.protobuf.Timestamp
-	90,  // 48: reparto.v1.Task.forget_time:type_name -> google.protobuf.Timestamp
-	35,  // 49: reparto.v1.Task.attempts:type_name -> reparto.v1.Attempt
-	86,  // 50: reparto.v1.Task.metadata:type_name -> reparto.v1.Task.MetadataEntry
-	10,  // 51: reparto.v1.Task.failure:type_name -> reparto.v1.Failure
-	91,  // 52: reparto.v1.Task.payload_blob:type_name -> reparto.v1.Blob
-	91,  // 53: reparto.v1.Task.result_blob:type_name -> reparto.v1.Blob
-	23,  // 54: reparto.v1.Task.on_finish:type_name -> reparto.v1.Callback
-	21,  // 55: reparto.v1.Task.waiting:type_name -> reparto.v1.Waiting
-	76,  // 56: reparto.v1.Task.progress:type_name -> reparto.v1.TaskProgress
-	19,  // 57: reparto.v1.Task.after:type_name -> reparto.v1.After
-	22,  // 58: reparto.v1.Task.cause:type_name -> reparto.v1.Cause
-	2,   // 59: reparto.v1.Task.no_retry:type_name -> reparto.v1.NoRetry
-	33,  // 60: reparto.v1.Task.children:type_name -> reparto.v1.StateCount
-	34,  // 61: reparto.v1.Task.steps:type_name -> reparto.v1.TaskStep
-	90,  // 62: reparto.v1.Task.start_time:type_name -> google.protobuf.Timestamp
-	31,  // 63: reparto.v1.Task.signals:type_name -> reparto.v1.TaskSignal
-	32,  // 64: reparto.v1.Task.running_step:type_name -> reparto.v1.StepTry
-	30,  // 65: reparto.v1.Task.failed_steps:type_name -> reparto.v1.FailedStep
-	90,  // 66: reparto.v1.Task.begin_again_time:type_name -> google.protobuf.Timestamp
-	90,  // 67: reparto.v1.FailedStep.fail_time:type_name -> google.protobuf.Timestamp
-	90,  // 68: reparto.v1.TaskSignal.send_time:type_name -> google.protobuf.Timestamp
-	0,   // 69: reparto.v1.StateCount.state:type_name -> reparto.v1.TaskState
-	1,   // 70: reparto.v1.TaskStep.kind:type_name -> reparto.v1.StepKind
-	90,  // 71: reparto.v1.TaskStep.start_time:type_name -> google.protobuf.Timestamp
-	90,  // 72: reparto.v1.TaskStep.end_time:type_name -> google.protobuf.Timestamp
-	90,  // 73: reparto.v1.Attempt.start_time:type_name -> google.protobuf.Timestamp
-	90,  // 74: reparto.v1.Attempt.end_time:type_name -> google.protobuf.Timestamp
-	10,  // 75: reparto.v1.Attempt.failure:type_name -> reparto.v1.Failure
-	3,   // 76: reparto.v1.GetTaskRequest.view:type_name -> reparto.v1.TaskView
-	29,  // 77: reparto.v1.GetTaskResponse.task:type_name -> reparto.v1.Task
-	18,  // 78: reparto.v1.GetTaskResponse.options:type_name -> reparto.v1.EnqueueTask
-	88,  // 79: reparto.v1.WaitTaskRequest.timeout:type_name -> google.protobuf.Duration
-	3,   // 80: reparto.v1.WaitTaskRequest.view:type_name -> reparto.v1.TaskView
-	29,  // 81: reparto.v1.WaitTaskResponse.task:type_name -> reparto.v1.Task
-	0,   // 82: reparto.v1.ListTasksRequest.state:type_name -> reparto.v1.TaskState
-	41,  // 83: reparto.v1.ListTasksRequest.filter:type_name -> reparto.v1.TaskFilter
-	4,   // 84: reparto.v1.ListTasksRequest.order:type_name -> reparto.v1.TaskOrder
-	0,   // 85: reparto.v1.TaskFilter.state:type_name -> reparto.v1.TaskState
-	90,  // 86: reparto.v1.TaskFilter.enqueued_from:type_name -> google.protobuf.Timestamp
-	90,  // 87: reparto.v1.TaskFilter.enqueued_before:type_name -> google.protobuf.Timestamp
-	87,  // 88: reparto.v1.TaskFilter.metadata:type_name -> reparto.v1.TaskFilter.MetadataEntry
-	90,  // 89: reparto.v1.TaskFilter.changed_before:type_name -> google.protobuf.Timestamp
-	90,  // 90: reparto.v1.TaskFilter.counted_at:type_name -> google.protobuf.Timestamp
-	29,  // 91: reparto.v1.ListTasksResponse.tasks:type_name -> reparto.v1.Task
-	29,  // 92: reparto.v1.CancelTaskResponse.task:type_name -> reparto.v1.Task
-	10,  // 93: reparto.v1.AnswerTaskRequest.failure:type_name -> reparto.v1.Failure
-	29,  // 94: reparto.v1.AnswerTaskResponse.task:type_name -> reparto.v1.Task
-	29,  // 95: reparto.v1.RetryTaskResponse.task:type_name -> reparto.v1.Task
-	54,  // 96: reparto.v1.RetryTaskResponse.dependents:type_name -> reparto.v1.RetriedDependents
-	53,  // 97: reparto.v1.RetryTaskResponse.plan:type_name -> reparto.v1.RetryPlan
-	49,  // 98: reparto.v1.RepairTaskRequest.retry:type_name -> reparto.v1.RetryTaskRequest
-	50,  // 99: reparto.v1.RepairTaskResponse.retry:type_name -> reparto.v1.RetryTaskResponse
-	90,  // 100: reparto.v1.RescheduleTaskRequest.run_at:type_name -> google.protobuf.Timestamp
-	88,  // 101: reparto.v1.RescheduleTaskRequest.delay:type_name -> google.protobuf.Duration
-	88,  // 102: reparto.v1.RescheduleTaskRequest.time_to_live:type_name -> google.protobuf.Duration
-	29,  // 103: reparto.v1.RescheduleTaskResponse.task:type_name -> reparto.v1.Task
-	41,  // 104: reparto.v1.RescheduleTasksRequest.filter:type_name -> reparto.v1.TaskFilter
-	90,  // 105: reparto.v1.RescheduleTasksRequest.run_at:type_name -> google.protobuf.Timestamp
-	88,  // 106: reparto.v1.RescheduleTasksRequest.delay:type_name -> google.protobuf.Duration
-	88,  // 107: reparto.v1.RescheduleTasksRequest.time_to_live:type_name -> google.protobuf.Duration
-	90,  // 108: reparto.v1.RescheduleTasksResponse.counted_at:type_name -> google.protobuf.Timestamp
-	41,  // 109: reparto.v1.CancelTasksRequest.filter:type_name -> reparto.v1.TaskFilter
-	90,  // 110: reparto.v1.CancelTasksResponse.counted_at:type_name -> google.protobuf.Timestamp
-	41,  // 111: reparto.v1.RetryTasksRequest.filter:type_name -> reparto.v1.TaskFilter
-	54,  // 112: reparto.v1.RetryTasksResponse.dependents:type_name -> reparto.v1.RetriedDependents
-	90,  // 113: reparto.v1.RetryTasksResponse.counted_at:type_name -> google.protobuf.Timestamp
-	41,  // 114: reparto.v1.DeleteTasksRequest.filter:type_name -> reparto.v1.TaskFilter
-	90,  // 115: reparto.v1.DeleteTasksResponse.counted_at:type_name -> google.protobuf.Timestamp
-	41,  // 116: reparto.v1.ListFailureReasonsRequest.filter:type_name -> reparto.v1.TaskFilter
-	69,  // 117: reparto.v1.ListFailureReasonsResponse.reasons:type_name -> reparto.v1.FailureReason
-	90,  // 118: reparto.v1.FailureReason.last_time:type_name -> google.protobuf.Timestamp
-	0,   // 119: reparto.v1.ExplainTaskResponse.state:type_name -> reparto.v1.TaskState
-	90,  // 120: reparto.v1.ExplainTaskResponse.run_at:type_name -> google.protobuf.Timestamp
-	88,  // 121: reparto.v1.ExplainTaskResponse.running_for:type_name -> google.protobuf.Duration
-	88,  // 122: reparto.v1.ExplainTaskResponse.last_heard_ago:type_name -> google.protobuf.Duration
-	90,  // 123: reparto.v1.ExplainTaskResponse.scheduled_time:type_name -> google.protobuf.Timestamp
-	21,  // 124: reparto.v1.ExplainTaskResponse.waiting:type_name -> reparto.v1.Waiting
-	22,  // 125: reparto.v1.ExplainTaskResponse.cause:type_name -> reparto.v1.Cause
-	32,  // 126: reparto.v1.ExplainTaskResponse.running_step:type_name -> reparto.v1.StepTry
-	18,  // 127: reparto.v1.RunTaskRequest.task:type_name -> reparto.v1.EnqueueTask
-	88,  // 128: reparto.v1.RunTaskRequest.wait:type_name -> google.protobuf.Duration
-	29,  // 129: reparto.v1.RunTaskResponse.task:type_name -> reparto.v1.Task
-	29,  // 130: reparto.v1.WatchTasksResponse.task:type_name -> reparto.v1.Task
-	76,  // 131: reparto.v1.OutputItem.progress:type_name -> reparto.v1.TaskProgress
-	5,   // 132: reparto.v1.ReadOutputRequest.kinds:type_name -> reparto.v1.OutputKind
-	77,  // 133: reparto.v1.ReadOutputResponse.items:type_name -> reparto.v1.OutputItem
-	29,  // 134: reparto.v1.ReadOutputResponse.task:type_name -> reparto.v1.Task
-	6,   // 135: reparto.v1.TaskService.Submit:input_type -> reparto.v1.SubmitRequest
-	6,   // 136: reparto.v1.TaskService.StreamCall:input_type -> reparto.v1.SubmitRequest
-	11,  // 137: reparto.v1.TaskService.SubmitStream:input_type -> reparto.v1.SubmitStreamRequest
-	17,  // 138: reparto.v1.TaskService.Enqueue:input_type -> reparto.v1.EnqueueRequest
-	26,  // 139: reparto.v1.TaskService.EnqueueStream:input_type -> reparto.v1.EnqueueStreamRequest
-	36,  // 140: reparto.v1.TaskService.GetTask:input_type -> reparto.v1.GetTaskRequest
-	38,  // 141: reparto.v1.TaskService.WaitTask:input_type -> reparto.v1.WaitTaskRequest
-	40,  // 142: reparto.v1.TaskService.ListTasks:input_type -> reparto.v1.ListTasksRequest
-	43,  // 143: reparto.v1.TaskService.CancelTask:input_type -> reparto.v1.CancelTaskRequest
-	45,  // 144: reparto.v1.TaskService.AnswerTask:input_type -> reparto.v1.AnswerTaskRequest
-	47,  // 145: reparto.v1.TaskService.SendSignal:input_type -> reparto.v1.SendSignalRequest
-	49,  // 146: reparto.v1.TaskService.RetryTask:input_type -> reparto.v1.RetryTaskRequest
-	51,  // 147: reparto.v1.TaskService.RepairTask:input_type -> reparto.v1.RepairTaskRequest
-	55,  // 148: reparto.v1.TaskService.RescheduleTask:input_type -> reparto.v1.RescheduleTaskRequest
-	59,  // 149: reparto.v1.TaskService.DeleteTask:input_type -> reparto.v1.DeleteTaskRequest
-	61,  // 150: reparto.v1.TaskService.CancelTasks:input_type -> reparto.v1.CancelTasksRequest
-	63,  // 151: reparto.v1.TaskService.RetryTasks:input_type -> reparto.v1.RetryTasksRequest
-	57,  // 152: reparto.v1.TaskService.RescheduleTasks:input_type -> reparto.v1.RescheduleTasksRequest
-	65,  // 153: reparto.v1.TaskService.DeleteTasks:input_type -> reparto.v1.DeleteTasksRequest
-	67,  // 154: reparto.v1.TaskService.ListFailureReasons:input_type -> reparto.v1.ListFailureReasonsRequest
-	70,  // 155: reparto.v1.TaskService.ExplainTask:input_type -> reparto.v1.ExplainTaskRequest
-	72,  // 156: reparto.v1.TaskService.RunTask:input_type -> reparto.v1.RunTaskRequest
-	74,  // 157: reparto.v1.TaskService.WatchTasks:input_type -> reparto.v1.WatchTasksRequest
-	78,  // 158: reparto.v1.TaskService.ReadOutput:input_type -> reparto.v1.ReadOutputRequest
-	7,   // 159: reparto.v1.TaskService.Submit:output_type -> reparto.v1.SubmitResponse
-	8,   // 160: reparto.v1.TaskService.StreamCall:output_type -> reparto.v1.StreamCallResponse
-	13,  // 161: reparto.v1.TaskService.SubmitStream:output_type -> reparto.v1.SubmitStreamResponse
-	25,  // 162: reparto.v1.TaskService.Enqueue:output_type -> reparto.v1.EnqueueResponse
-	27,  // 163: reparto.v1.TaskService.EnqueueStream:output_type -> reparto.v1.EnqueueStreamResponse
-	37,  // 164: reparto.v1.TaskService.GetTask:output_type -> reparto.v1.GetTaskResponse
-	39,  // 165: reparto.v1.TaskService.WaitTask:output_type -> reparto.v1.WaitTaskResponse
-	42,  // 166: reparto.v1.TaskService.ListTasks:output_type -> reparto.v1.ListTasksResponse
-	44,  // 167: reparto.v1.TaskService.CancelTask:output_type -> reparto.v1.CancelTaskResponse
-	46,  // 168: reparto.v1.TaskService.AnswerTask:output_type -> reparto.v1.AnswerTaskResponse
-	48,  // 169: reparto.v1.TaskService.SendSignal:output_type -> reparto.v1.SendSignalResponse
-	50,  // 170: reparto.v1.TaskService.RetryTask:output_type -> reparto.v1.RetryTaskResponse
-	52,  // 171: reparto.v1.TaskService.RepairTask:output_type -> reparto.v1.RepairTaskResponse
-	56,  // 172: reparto.v1.TaskService.RescheduleTask:output_type -> reparto.v1.RescheduleTaskResponse
-	60,  // 173: reparto.v1.TaskService.DeleteTask:output_type -> reparto.v1.DeleteTaskResponse
-	62,  // 174: reparto.v1.TaskService.CancelTasks:output_type -> reparto.v1.CancelTasksResponse
-	64,  // 175: reparto.v1.TaskService.RetryTasks:output_type -> reparto.v1.RetryTasksResponse
-	58,  // 176: reparto.v1.TaskService.RescheduleTasks:output_type -> reparto.v1.RescheduleTasksResponse
-	66,  // 177: reparto.v1.TaskService.DeleteTasks:output_type -> reparto.v1.DeleteTasksResponse
-	68,  // 178: reparto.v1.TaskService.ListFailureReasons:output_type -> reparto.v1.ListFailureReasonsResponse
-	71,  // 179: reparto.v1.TaskService.ExplainTask:output_type -> reparto.v1.ExplainTaskResponse
-	73,  // 180: reparto.v1.TaskService.RunTask:output_type -> reparto.v1.RunTaskResponse
-	75,  // 181: reparto.v1.TaskService.WatchTasks:output_type -> reparto.v1.WatchTasksResponse
-	79,  // 182: reparto.v1.TaskService.ReadOutput:output_type -> reparto.v1.ReadOutputResponse
-	159, // [159:183] is the sub-list for method output_type
-	135, // [135:159] is the sub-list for method input_type
-	135, // [135:135] is the sub-list for extension type_name
-	135, // [135:135] is the sub-list for extension extendee
-	0,   // [0:135] is the sub-list for field type_name
+	83,  // 15: reparto.v1.StreamOutcome.metadata:type_name -> reparto.v1.StreamOutcome.MetadataEntry
+	84,  // 16: reparto.v1.Error.metadata:type_name -> reparto.v1.Error.MetadataEntry
+	18,  // 17: reparto.v1.EnqueueRequest.tasks:type_name -> reparto.v1.EnqueueTask
+	85,  // 18: reparto.v1.EnqueueTask.metadata:type_name -> reparto.v1.EnqueueTask.MetadataEntry
+	91,  // 19: reparto.v1.EnqueueTask.run_at:type_name -> google.protobuf.Timestamp
+	89,  // 20: reparto.v1.EnqueueTask.delay:type_name -> google.protobuf.Duration
+	24,  // 21: reparto.v1.EnqueueTask.backoff:type_name -> reparto.v1.Backoff
+	89,  // 22: reparto.v1.EnqueueTask.attempt_timeout:type_name -> google.protobuf.Duration
+	91,  // 23: reparto.v1.EnqueueTask.expire_time:type_name -> google.protobuf.Timestamp
+	89,  // 24: reparto.v1.EnqueueTask.time_to_live:type_name -> google.protobuf.Duration
+	89,  // 25: reparto.v1.EnqueueTask.retention:type_name -> google.protobuf.Duration
+	89,  // 26: reparto.v1.EnqueueTask.failed_retention:type_name -> google.protobuf.Duration
+	23,  // 27: reparto.v1.EnqueueTask.on_finish:type_name -> reparto.v1.Callback
+	19,  // 28: reparto.v1.EnqueueTask.after:type_name -> reparto.v1.After
+	89,  // 29: reparto.v1.EnqueueTask.age:type_name -> google.protobuf.Duration
+	0,   // 30: reparto.v1.Input.state:type_name -> reparto.v1.TaskState
+	90,  // 31: reparto.v1.Input.result_download:type_name -> reparto.v1.Download
+	10,  // 32: reparto.v1.Input.failure:type_name -> reparto.v1.Failure
+	0,   // 33: reparto.v1.Cause.state:type_name -> reparto.v1.TaskState
+	10,  // 34: reparto.v1.Cause.failure:type_name -> reparto.v1.Failure
+	86,  // 35: reparto.v1.Callback.metadata:type_name -> reparto.v1.Callback.MetadataEntry
+	89,  // 36: reparto.v1.Backoff.initial:type_name -> google.protobuf.Duration
+	89,  // 37: reparto.v1.Backoff.maximum:type_name -> google.protobuf.Duration
+	28,  // 38: reparto.v1.EnqueueResponse.results:type_name -> reparto.v1.Enqueued
+	18,  // 39: reparto.v1.EnqueueStreamRequest.tasks:type_name -> reparto.v1.EnqueueTask
+	28,  // 40: reparto.v1.EnqueueStreamResponse.results:type_name -> reparto.v1.Enqueued
+	16,  // 41: reparto.v1.Enqueued.error:type_name -> reparto.v1.Error
+	0,   // 42: reparto.v1.Enqueued.state:type_name -> reparto.v1.TaskState
+	91,  // 43: reparto.v1.Enqueued.run_at:type_name -> google.protobuf.Timestamp
+	0,   // 44: reparto.v1.Task.state:type_name -> reparto.v1.TaskState
+	91,  // 45: reparto.v1.Task.enqueue_time:type_name -> google.protobuf.Timestamp
+	91,  // 46: reparto.v1.Task.run_at:type_name -> google.protobuf.Timestamp
+	91,  // 47: reparto.v1.Task.expire_time:type_name -> google.protobuf.Timestamp
+	91,  // 48: reparto.v1.Task.finish_time:type_name -> google.protobuf.Timestamp
+	91,  // 49: reparto.v1.Task.forget_time:type_name -> google.protobuf.Timestamp
+	35,  // 50: reparto.v1.Task.attempts:type_name -> reparto.v1.Attempt
+	87,  // 51: reparto.v1.Task.metadata:type_name -> reparto.v1.Task.MetadataEntry
+	10,  // 52: reparto.v1.Task.failure:type_name -> reparto.v1.Failure
+	92,  // 53: reparto.v1.Task.payload_blob:type_name -> reparto.v1.Blob
+	92,  // 54: reparto.v1.Task.result_blob:type_name -> reparto.v1.Blob
+	23,  // 55: reparto.v1.Task.on_finish:type_name -> reparto.v1.Callback
+	21,  // 56: reparto.v1.Task.waiting:type_name -> reparto.v1.Waiting
+	76,  // 57: reparto.v1.Task.progress:type_name -> reparto.v1.TaskProgress
+	19,  // 58: reparto.v1.Task.after:type_name -> reparto.v1.After
+	22,  // 59: reparto.v1.Task.cause:type_name -> reparto.v1.Cause
+	2,   // 60: reparto.v1.Task.no_retry:type_name -> reparto.v1.NoRetry
+	33,  // 61: reparto.v1.Task.children:type_name -> reparto.v1.StateCount
+	34,  // 62: reparto.v1.Task.steps:type_name -> reparto.v1.TaskStep
+	91,  // 63: reparto.v1.Task.start_time:type_name -> google.protobuf.Timestamp
+	31,  // 64: reparto.v1.Task.signals:type_name -> reparto.v1.TaskSignal
+	32,  // 65: reparto.v1.Task.running_step:type_name -> reparto.v1.StepTry
+	30,  // 66: reparto.v1.Task.failed_steps:type_name -> reparto.v1.FailedStep
+	91,  // 67: reparto.v1.Task.begin_again_time:type_name -> google.protobuf.Timestamp
+	91,  // 68: reparto.v1.FailedStep.fail_time:type_name -> google.protobuf.Timestamp
+	91,  // 69: reparto.v1.TaskSignal.send_time:type_name -> google.protobuf.Timestamp
+	0,   // 70: reparto.v1.StateCount.state:type_name -> reparto.v1.TaskState
+	1,   // 71: reparto.v1.TaskStep.kind:type_name -> reparto.v1.StepKind
+	91,  // 72: reparto.v1.TaskStep.start_time:type_name -> google.protobuf.Timestamp
+	91,  // 73: reparto.v1.TaskStep.end_time:type_name -> google.protobuf.Timestamp
+	91,  // 74: reparto.v1.Attempt.start_time:type_name -> google.protobuf.Timestamp
+	91,  // 75: reparto.v1.Attempt.end_time:type_name -> google.protobuf.Timestamp
+	10,  // 76: reparto.v1.Attempt.failure:type_name -> reparto.v1.Failure
+	3,   // 77: reparto.v1.GetTaskRequest.view:type_name -> reparto.v1.TaskView
+	29,  // 78: reparto.v1.GetTaskResponse.task:type_name -> reparto.v1.Task
+	18,  // 79: reparto.v1.GetTaskResponse.options:type_name -> reparto.v1.EnqueueTask
+	89,  // 80: reparto.v1.WaitTaskRequest.timeout:type_name -> google.protobuf.Duration
+	3,   // 81: reparto.v1.WaitTaskRequest.view:type_name -> reparto.v1.TaskView
+	29,  // 82: reparto.v1.WaitTaskResponse.task:type_name -> reparto.v1.Task
+	0,   // 83: reparto.v1.ListTasksRequest.state:type_name -> reparto.v1.TaskState
+	41,  // 84: reparto.v1.ListTasksRequest.filter:type_name -> reparto.v1.TaskFilter
+	4,   // 85: reparto.v1.ListTasksRequest.order:type_name -> reparto.v1.TaskOrder
+	0,   // 86: reparto.v1.TaskFilter.state:type_name -> reparto.v1.TaskState
+	91,  // 87: reparto.v1.TaskFilter.enqueued_from:type_name -> google.protobuf.Timestamp
+	91,  // 88: reparto.v1.TaskFilter.enqueued_before:type_name -> google.protobuf.Timestamp
+	88,  // 89: reparto.v1.TaskFilter.metadata:type_name -> reparto.v1.TaskFilter.MetadataEntry
+	91,  // 90: reparto.v1.TaskFilter.changed_before:type_name -> google.protobuf.Timestamp
+	91,  // 91: reparto.v1.TaskFilter.counted_at:type_name -> google.protobuf.Timestamp
+	29,  // 92: reparto.v1.ListTasksResponse.tasks:type_name -> reparto.v1.Task
+	29,  // 93: reparto.v1.CancelTaskResponse.task:type_name -> reparto.v1.Task
+	10,  // 94: reparto.v1.AnswerTaskRequest.failure:type_name -> reparto.v1.Failure
+	29,  // 95: reparto.v1.AnswerTaskResponse.task:type_name -> reparto.v1.Task
+	29,  // 96: reparto.v1.RetryTaskResponse.task:type_name -> reparto.v1.Task
+	54,  // 97: reparto.v1.RetryTaskResponse.dependents:type_name -> reparto.v1.RetriedDependents
+	53,  // 98: reparto.v1.RetryTaskResponse.plan:type_name -> reparto.v1.RetryPlan
+	49,  // 99: reparto.v1.RepairTaskRequest.retry:type_name -> reparto.v1.RetryTaskRequest
+	50,  // 100: reparto.v1.RepairTaskResponse.retry:type_name -> reparto.v1.RetryTaskResponse
+	91,  // 101: reparto.v1.RescheduleTaskRequest.run_at:type_name -> google.protobuf.Timestamp
+	89,  // 102: reparto.v1.RescheduleTaskRequest.delay:type_name -> google.protobuf.Duration
+	89,  // 103: reparto.v1.RescheduleTaskRequest.time_to_live:type_name -> google.protobuf.Duration
+	29,  // 104: reparto.v1.RescheduleTaskResponse.task:type_name -> reparto.v1.Task
+	41,  // 105: reparto.v1.RescheduleTasksRequest.filter:type_name -> reparto.v1.TaskFilter
+	91,  // 106: reparto.v1.RescheduleTasksRequest.run_at:type_name -> google.protobuf.Timestamp
+	89,  // 107: reparto.v1.RescheduleTasksRequest.delay:type_name -> google.protobuf.Duration
+	89,  // 108: reparto.v1.RescheduleTasksRequest.time_to_live:type_name -> google.protobuf.Duration
+	91,  // 109: reparto.v1.RescheduleTasksResponse.counted_at:type_name -> google.protobuf.Timestamp
+	41,  // 110: reparto.v1.CancelTasksRequest.filter:type_name -> reparto.v1.TaskFilter
+	91,  // 111: reparto.v1.CancelTasksResponse.counted_at:type_name -> google.protobuf.Timestamp
+	41,  // 112: reparto.v1.RetryTasksRequest.filter:type_name -> reparto.v1.TaskFilter
+	54,  // 113: reparto.v1.RetryTasksResponse.dependents:type_name -> reparto.v1.RetriedDependents
+	91,  // 114: reparto.v1.RetryTasksResponse.counted_at:type_name -> google.protobuf.Timestamp
+	41,  // 115: reparto.v1.DeleteTasksRequest.filter:type_name -> reparto.v1.TaskFilter
+	91,  // 116: reparto.v1.DeleteTasksResponse.counted_at:type_name -> google.protobuf.Timestamp
+	41,  // 117: reparto.v1.ListFailureReasonsRequest.filter:type_name -> reparto.v1.TaskFilter
+	69,  // 118: reparto.v1.ListFailureReasonsResponse.reasons:type_name -> reparto.v1.FailureReason
+	91,  // 119: reparto.v1.FailureReason.last_time:type_name -> google.protobuf.Timestamp
+	0,   // 120: reparto.v1.ExplainTaskResponse.state:type_name -> reparto.v1.TaskState
+	91,  // 121: reparto.v1.ExplainTaskResponse.run_at:type_name -> google.protobuf.Timestamp
+	89,  // 122: reparto.v1.ExplainTaskResponse.running_for:type_name -> google.protobuf.Duration
+	89,  // 123: reparto.v1.ExplainTaskResponse.last_heard_ago:type_name -> google.protobuf.Duration
+	91,  // 124: reparto.v1.ExplainTaskResponse.scheduled_time:type_name -> google.protobuf.Timestamp
+	21,  // 125: reparto.v1.ExplainTaskResponse.waiting:type_name -> reparto.v1.Waiting
+	22,  // 126: reparto.v1.ExplainTaskResponse.cause:type_name -> reparto.v1.Cause
+	32,  // 127: reparto.v1.ExplainTaskResponse.running_step:type_name -> reparto.v1.StepTry
+	18,  // 128: reparto.v1.RunTaskRequest.task:type_name -> reparto.v1.EnqueueTask
+	89,  // 129: reparto.v1.RunTaskRequest.wait:type_name -> google.protobuf.Duration
+	29,  // 130: reparto.v1.RunTaskResponse.task:type_name -> reparto.v1.Task
+	29,  // 131: reparto.v1.WatchTasksResponse.task:type_name -> reparto.v1.Task
+	76,  // 132: reparto.v1.OutputItem.progress:type_name -> reparto.v1.TaskProgress
+	5,   // 133: reparto.v1.ReadOutputRequest.kinds:type_name -> reparto.v1.OutputKind
+	77,  // 134: reparto.v1.ReadOutputResponse.items:type_name -> reparto.v1.OutputItem
+	29,  // 135: reparto.v1.ReadOutputResponse.task:type_name -> reparto.v1.Task
+	6,   // 136: reparto.v1.TaskService.Submit:input_type -> reparto.v1.SubmitRequest
+	6,   // 137: reparto.v1.TaskService.StreamCall:input_type -> reparto.v1.SubmitRequest
+	11,  // 138: reparto.v1.TaskService.SubmitStream:input_type -> reparto.v1.SubmitStreamRequest
+	17,  // 139: reparto.v1.TaskService.Enqueue:input_type -> reparto.v1.EnqueueRequest
+	26,  // 140: reparto.v1.TaskService.EnqueueStream:input_type -> reparto.v1.EnqueueStreamRequest
+	36,  // 141: reparto.v1.TaskService.GetTask:input_type -> reparto.v1.GetTaskRequest
+	38,  // 142: reparto.v1.TaskService.WaitTask:input_type -> reparto.v1.WaitTaskRequest
+	40,  // 143: reparto.v1.TaskService.ListTasks:input_type -> reparto.v1.ListTasksRequest
+	43,  // 144: reparto.v1.TaskService.CancelTask:input_type -> reparto.v1.CancelTaskRequest
+	45,  // 145: reparto.v1.TaskService.AnswerTask:input_type -> reparto.v1.AnswerTaskRequest
+	47,  // 146: reparto.v1.TaskService.SendSignal:input_type -> reparto.v1.SendSignalRequest
+	49,  // 147: reparto.v1.TaskService.RetryTask:input_type -> reparto.v1.RetryTaskRequest
+	51,  // 148: reparto.v1.TaskService.RepairTask:input_type -> reparto.v1.RepairTaskRequest
+	55,  // 149: reparto.v1.TaskService.RescheduleTask:input_type -> reparto.v1.RescheduleTaskRequest
+	59,  // 150: reparto.v1.TaskService.DeleteTask:input_type -> reparto.v1.DeleteTaskRequest
+	61,  // 151: reparto.v1.TaskService.CancelTasks:input_type -> reparto.v1.CancelTasksRequest
+	63,  // 152: reparto.v1.TaskService.RetryTasks:input_type -> reparto.v1.RetryTasksRequest
+	57,  // 153: reparto.v1.TaskService.RescheduleTasks:input_type -> reparto.v1.RescheduleTasksRequest
+	65,  // 154: reparto.v1.TaskService.DeleteTasks:input_type -> reparto.v1.DeleteTasksRequest
+	67,  // 155: reparto.v1.TaskService.ListFailureReasons:input_type -> reparto.v1.ListFailureReasonsRequest
+	70,  // 156: reparto.v1.TaskService.ExplainTask:input_type -> reparto.v1.ExplainTaskRequest
+	72,  // 157: reparto.v1.TaskService.RunTask:input_type -> reparto.v1.RunTaskRequest
+	74,  // 158: reparto.v1.TaskService.WatchTasks:input_type -> reparto.v1.WatchTasksRequest
+	78,  // 159: reparto.v1.TaskService.ReadOutput:input_type -> reparto.v1.ReadOutputRequest
+	7,   // 160: reparto.v1.TaskService.Submit:output_type -> reparto.v1.SubmitResponse
+	8,   // 161: reparto.v1.TaskService.StreamCall:output_type -> reparto.v1.StreamCallResponse
+	13,  // 162: reparto.v1.TaskService.SubmitStream:output_type -> reparto.v1.SubmitStreamResponse
+	25,  // 163: reparto.v1.TaskService.Enqueue:output_type -> reparto.v1.EnqueueResponse
+	27,  // 164: reparto.v1.TaskService.EnqueueStream:output_type -> reparto.v1.EnqueueStreamResponse
+	37,  // 165: reparto.v1.TaskService.GetTask:output_type -> reparto.v1.GetTaskResponse
+	39,  // 166: reparto.v1.TaskService.WaitTask:output_type -> reparto.v1.WaitTaskResponse
+	42,  // 167: reparto.v1.TaskService.ListTasks:output_type -> reparto.v1.ListTasksResponse
+	44,  // 168: reparto.v1.TaskService.CancelTask:output_type -> reparto.v1.CancelTaskResponse
+	46,  // 169: reparto.v1.TaskService.AnswerTask:output_type -> reparto.v1.AnswerTaskResponse
+	48,  // 170: reparto.v1.TaskService.SendSignal:output_type -> reparto.v1.SendSignalResponse
+	50,  // 171: reparto.v1.TaskService.RetryTask:output_type -> reparto.v1.RetryTaskResponse
+	52,  // 172: reparto.v1.TaskService.RepairTask:output_type -> reparto.v1.RepairTaskResponse
+	56,  // 173: reparto.v1.TaskService.RescheduleTask:output_type -> reparto.v1.RescheduleTaskResponse
+	60,  // 174: reparto.v1.TaskService.DeleteTask:output_type -> reparto.v1.DeleteTaskResponse
+	62,  // 175: reparto.v1.TaskService.CancelTasks:output_type -> reparto.v1.CancelTasksResponse
+	64,  // 176: reparto.v1.TaskService.RetryTasks:output_type -> reparto.v1.RetryTasksResponse
+	58,  // 177: reparto.v1.TaskService.RescheduleTasks:output_type -> reparto.v1.RescheduleTasksResponse
+	66,  // 178: reparto.v1.TaskService.DeleteTasks:output_type -> reparto.v1.DeleteTasksResponse
+	68,  // 179: reparto.v1.TaskService.ListFailureReasons:output_type -> reparto.v1.ListFailureReasonsResponse
+	71,  // 180: reparto.v1.TaskService.ExplainTask:output_type -> reparto.v1.ExplainTaskResponse
+	73,  // 181: reparto.v1.TaskService.RunTask:output_type -> reparto.v1.RunTaskResponse
+	75,  // 182: reparto.v1.TaskService.WatchTasks:output_type -> reparto.v1.WatchTasksResponse
+	79,  // 183: reparto.v1.TaskService.ReadOutput:output_type -> reparto.v1.ReadOutputResponse
+	160, // [160:184] is the sub-list for method output_type
+	136, // [136:160] is the sub-list for method input_type
+	136, // [136:136] is the sub-list for extension type_name
+	136, // [136:136] is the sub-list for extension extendee
+	0,   // [0:136] is the sub-list for field type_name
 }
 
 func init() { file_reparto_v1_task_proto_init() }
@@ -8285,7 +8342,7 @@ func file_reparto_v1_task_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_reparto_v1_task_proto_rawDesc), len(file_reparto_v1_task_proto_rawDesc)),
 			NumEnums:      6,
-			NumMessages:   82,
+			NumMessages:   83,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

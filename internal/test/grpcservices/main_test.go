@@ -3,6 +3,7 @@
 package grpcservices
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"fmt"
@@ -95,6 +96,8 @@ type balancer struct {
 	ctx   context.Context
 	conn  *grpc.ClientConn
 	drain context.CancelFunc
+	// shared is nil, or the connection of call in place of conn.
+	shared grpc.ClientConnInterface
 }
 
 // maxPayload is the limit of the balancers that start returns.
@@ -106,7 +109,7 @@ func start(t testing.TB, o server.Options) *balancer {
 	text := "principals:\n"
 	for name, rights := range map[string]string{
 		"root": `submit: ["*"], work: ["*"], administer: true`, "shop": `submit: ["/test.A/*", "/shop.*"]`, "other": `submit: [sum], work: ["/other.*"]`,
-		"getter": `submit: ["/routed.A/Get"]`,
+		"getter": `submit: ["/routed.A/Get"]`, "thrice": `submit: ["*"], limits: {tasks_per_second: 0.001, burst: 3}`,
 	} {
 		text += fmt.Sprintf("  - {name: %s, tokens: [\"sha256:%x\"], %s}\n", name, sha256.Sum256([]byte(name)), rights)
 	}
@@ -136,7 +139,7 @@ func startOpen(t testing.TB, o server.Options) *balancer {
 		drain()
 		<-done
 	})
-	return &balancer{t, s, ctx, dial(t, s.Addr().String()), drain}
+	return &balancer{t, s, ctx, dial(t, s.Addr().String()), drain, nil}
 }
 
 func dial(t testing.TB, address string, o ...grpc.DialOption) *grpc.ClientConn {
@@ -188,7 +191,7 @@ type reply struct {
 
 func (b *balancer) call(ctx context.Context, method, in string, o ...grpc.CallOption) reply {
 	var out wrapperspb.StringValue
-	err := b.conn.Invoke(ctx, method, wrapperspb.String(in), &out, o...)
+	err := cmp.Or(b.shared, grpc.ClientConnInterface(b.conn)).Invoke(ctx, method, wrapperspb.String(in), &out, o...)
 	return reply{out.Value, err}
 }
 

@@ -11,12 +11,15 @@ import (
 	"testing"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/grpclog"
 	"google.golang.org/grpc/interop"
 	testpb "google.golang.org/grpc/interop/grpc_testing"
 	"google.golang.org/grpc/reflection"
+	"google.golang.org/grpc/status"
 
+	"reparto/client"
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/host/secure/securetest"
 	"reparto/internal/test/testkit"
@@ -93,7 +96,8 @@ func init() {
 	grpclog.SetLoggerV2(panickingLog{grpclog.NewLoggerV2(io.Discard, io.Discard, os.Stderr)})
 }
 
-// passInterop runs those of grpc-go's cases that need neither credentials nor a client's load balancer.
+// passInterop runs those of grpc-go's cases that need neither credentials nor a client's load balancer. It runs them
+// on conn, and on the Conn of a Client.
 func passInterop(t *testing.T, conn *grpc.ClientConn) {
 	cases := map[string]interopCase{
 		"empty_unary":                 interop.DoEmptyUnaryCall,
@@ -107,15 +111,25 @@ func passInterop(t *testing.T, conn *grpc.ClientConn) {
 		"custom_metadata":             interop.DoCustomMetadata,
 		"status_code_and_message":     interop.DoStatusCodeAndMessage,
 		"special_status_message":      interop.DoSpecialStatusMessage,
-		"unimplemented_method": func(ctx context.Context, _ testpb.TestServiceClient, _ ...grpc.CallOption) {
-			interop.DoUnimplementedMethod(ctx, conn)
-		},
-		"unimplemented_service": func(ctx context.Context, _ testpb.TestServiceClient, _ ...grpc.CallOption) {
-			interop.DoUnimplementedService(ctx, testpb.NewUnimplementedServiceClient(conn))
-		},
 	}
-	for name, run := range cases {
-		t.Run(name, func(t *testing.T) { run.pass(t, conn) })
+	c := client.New(conn)
+	defer c.Close()
+	if _, err := c.Submit(t.Context(), client.Task{Function: "no such function"}); err == nil { // it opens the stream
+		t.Error("the balancer has run a task with an invalid name")
+	}
+	for way, through := range map[string]grpc.ClientConnInterface{"plain": conn, "Conn": c.Conn()} {
+		cases["unimplemented_method"] = func(ctx context.Context, stub testpb.TestServiceClient, _ ...grpc.CallOption) {
+			// DoUnimplementedMethod takes only a grpc.ClientConn.
+			if _, err := stub.UnimplementedCall(ctx, &testpb.Empty{}); status.Code(err) != codes.Unimplemented {
+				panic(interopFailure(fmt.Sprintf("got %v, want UNIMPLEMENTED", err)))
+			}
+		}
+		cases["unimplemented_service"] = func(ctx context.Context, _ testpb.TestServiceClient, _ ...grpc.CallOption) {
+			interop.DoUnimplementedService(ctx, testpb.NewUnimplementedServiceClient(through))
+		}
+		for name, run := range cases {
+			t.Run(way+"/"+name, func(t *testing.T) { run.pass(t, through) })
+		}
 	}
 	// This one comes last: after its deadline of 1 ms, Caddy may avoid the balancer, which is a known fault.
 	t.Run("timeout_on_sleeping_server", func(t *testing.T) { interopCase(interop.DoTimeoutOnSleepingServer).pass(t, conn) })
@@ -123,7 +137,7 @@ func passInterop(t *testing.T, conn *grpc.ClientConn) {
 
 type interopCase func(context.Context, testpb.TestServiceClient, ...grpc.CallOption)
 
-func (run interopCase) pass(t *testing.T, conn *grpc.ClientConn) {
+func (run interopCase) pass(t *testing.T, conn grpc.ClientConnInterface) {
 	defer func() {
 		if failure := recover(); failure != nil {
 			t.Error(failure)

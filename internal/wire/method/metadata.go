@@ -12,6 +12,9 @@ const (
 	Trailer = "rpc-trailer:"
 )
 
+// ownPrefix begins the names that are meant for the balancer.
+const ownPrefix = "reparto-"
+
 // Principal is the header in which the balancer names the caller.
 const Principal = "reparto-principal"
 
@@ -50,8 +53,12 @@ func DecodeRequest(m map[string]string) map[string][]string {
 // Encode adds gRPC metadata to m, which may be nil, and returns m. It omits names that
 // concern only one connection or the balancer, and names and values that gRPC forbids.
 func Encode(m map[string]string, prefix string, md map[string][]string) map[string]string {
+	return encode(m, prefix, md, forwarded)
+}
+
+func encode(m map[string]string, prefix string, md map[string][]string, passes func(string) bool) map[string]string {
 	for name, values := range md {
-		if !forwarded(name) {
+		if !passes(name) {
 			continue
 		}
 		n := 0
@@ -73,10 +80,14 @@ func Encode(m map[string]string, prefix string, md map[string][]string) map[stri
 
 // Decode returns the gRPC metadata under a prefix; nil if there is none. m may come from any
 // peer: Decode omits what Encode does not write.
-func Decode(m map[string]string, prefix string) (md map[string][]string) {
+func Decode(m map[string]string, prefix string) map[string][]string {
+	return decode(m, prefix, forwarded)
+}
+
+func decode(m map[string]string, prefix string, passes func(string) bool) (md map[string][]string) {
 	for key := range m {
 		name, ok := strings.CutPrefix(key, prefix)
-		if !ok || !forwarded(name) { // also if it has a number
+		if !ok || !passes(name) { // also if it has a number
 			continue
 		}
 		for n := 1; ; n++ {
@@ -136,7 +147,11 @@ func forwarded(name string) bool {
 		return true
 	}
 	// x-accel- would let a worker control an Nginx in front of the balancer.
-	return !hasPrefix(name, "grpc-", "reparto-", "x-accel-") && !strings.ContainsFunc(name, func(c rune) bool {
+	return !hasPrefix(name, "grpc-", ownPrefix, "x-accel-") && isLegalName(name)
+}
+
+func isLegalName(name string) bool {
+	return name != "" && !strings.ContainsFunc(name, func(c rune) bool {
 		return (c < 'a' || c > 'z') && (c < '0' || c > '9') && c != '-' && c != '_' && c != '.'
 	})
 }

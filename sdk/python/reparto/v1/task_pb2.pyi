@@ -849,29 +849,42 @@ class StreamCallResponse(_message.Message):
     def __init__(self, pieces: _Optional[_Iterable[_Union[Piece, _Mapping]]] = ..., outcome: _Optional[_Union[SubmitResponse, _Mapping]] = ...) -> None: ...
 
 class StreamOutcome(_message.Message):
-    __slots__ = ["attempt", "error", "failure", "number", "result", "result_json_string", "task_id", "text", "worker_id"]
+    __slots__ = ["attempt", "error", "failure", "metadata", "needs_plain_call", "number", "result", "result_json_string", "status", "task_id", "text", "worker_id"]
+    class MetadataEntry(_message.Message):
+        __slots__ = ["key", "value"]
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: str
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[str] = ...) -> None: ...
     ATTEMPT_FIELD_NUMBER: _ClassVar[int]
     ERROR_FIELD_NUMBER: _ClassVar[int]
     FAILURE_FIELD_NUMBER: _ClassVar[int]
+    METADATA_FIELD_NUMBER: _ClassVar[int]
+    NEEDS_PLAIN_CALL_FIELD_NUMBER: _ClassVar[int]
     NUMBER_FIELD_NUMBER: _ClassVar[int]
     RESULT_FIELD_NUMBER: _ClassVar[int]
     RESULT_JSON_STRING_FIELD_NUMBER: _ClassVar[int]
+    STATUS_FIELD_NUMBER: _ClassVar[int]
     TASK_ID_FIELD_NUMBER: _ClassVar[int]
     TEXT_FIELD_NUMBER: _ClassVar[int]
     WORKER_ID_FIELD_NUMBER: _ClassVar[int]
     attempt: int
     error: Error
     failure: Failure
+    metadata: _containers.ScalarMap[str, str]
+    needs_plain_call: bool
     number: int
     result: bytes
     result_json_string: bool
+    status: bytes
     task_id: str
     text: str
     worker_id: str
-    def __init__(self, number: _Optional[int] = ..., task_id: _Optional[str] = ..., result: _Optional[bytes] = ..., text: _Optional[str] = ..., failure: _Optional[_Union[Failure, _Mapping]] = ..., error: _Optional[_Union[Error, _Mapping]] = ..., attempt: _Optional[int] = ..., worker_id: _Optional[str] = ..., result_json_string: bool = ...) -> None: ...
+    def __init__(self, number: _Optional[int] = ..., task_id: _Optional[str] = ..., result: _Optional[bytes] = ..., text: _Optional[str] = ..., failure: _Optional[_Union[Failure, _Mapping]] = ..., error: _Optional[_Union[Error, _Mapping]] = ..., attempt: _Optional[int] = ..., worker_id: _Optional[str] = ..., result_json_string: bool = ..., status: _Optional[bytes] = ..., metadata: _Optional[_Mapping[str, str]] = ..., needs_plain_call: bool = ...) -> None: ...
 
 class StreamTask(_message.Message):
-    __slots__ = ["attempt_timeout_ms", "fail_fast", "function", "key", "linger_ms", "max_attempts", "metadata", "number", "payload", "priority", "task_id", "text", "timeout_ms"]
+    __slots__ = ["attempt_timeout_ms", "fail_fast", "function", "key", "linger_ms", "max_attempts", "metadata", "method_call", "number", "payload", "priority", "task_id", "text", "timeout_ms"]
     class MetadataEntry(_message.Message):
         __slots__ = ["key", "value"]
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -886,6 +899,7 @@ class StreamTask(_message.Message):
     LINGER_MS_FIELD_NUMBER: _ClassVar[int]
     MAX_ATTEMPTS_FIELD_NUMBER: _ClassVar[int]
     METADATA_FIELD_NUMBER: _ClassVar[int]
+    METHOD_CALL_FIELD_NUMBER: _ClassVar[int]
     NUMBER_FIELD_NUMBER: _ClassVar[int]
     PAYLOAD_FIELD_NUMBER: _ClassVar[int]
     PRIORITY_FIELD_NUMBER: _ClassVar[int]
@@ -899,13 +913,14 @@ class StreamTask(_message.Message):
     linger_ms: int
     max_attempts: int
     metadata: _containers.ScalarMap[str, str]
+    method_call: bool
     number: int
     payload: bytes
     priority: int
     task_id: str
     text: str
     timeout_ms: int
-    def __init__(self, number: _Optional[int] = ..., function: _Optional[str] = ..., payload: _Optional[bytes] = ..., text: _Optional[str] = ..., task_id: _Optional[str] = ..., metadata: _Optional[_Mapping[str, str]] = ..., timeout_ms: _Optional[int] = ..., attempt_timeout_ms: _Optional[int] = ..., max_attempts: _Optional[int] = ..., fail_fast: bool = ..., priority: _Optional[int] = ..., linger_ms: _Optional[int] = ..., key: _Optional[str] = ...) -> None: ...
+    def __init__(self, number: _Optional[int] = ..., function: _Optional[str] = ..., payload: _Optional[bytes] = ..., text: _Optional[str] = ..., task_id: _Optional[str] = ..., metadata: _Optional[_Mapping[str, str]] = ..., timeout_ms: _Optional[int] = ..., attempt_timeout_ms: _Optional[int] = ..., max_attempts: _Optional[int] = ..., fail_fast: bool = ..., priority: _Optional[int] = ..., linger_ms: _Optional[int] = ..., key: _Optional[str] = ..., method_call: bool = ...) -> None: ...
 
 class SubmitRequest(_message.Message):
     __slots__ = ["attempt_timeout", "download_result", "fail_fast", "function", "key", "linger", "max_attempts", "metadata", "payload", "payload_ref", "priority", "task_id", "text", "timeout"]

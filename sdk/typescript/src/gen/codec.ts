@@ -332,6 +332,9 @@ function readStreamOutcome(r: Reader, end: number): task.StreamOutcome {
     attempt: 0,
     workerId: "",
     resultJsonString: false,
+    status: NO_BYTES,
+    metadata: {},
+    needsPlainCall: false,
   };
   while (r.isBefore(end)) {
     const tag = r.uint32();
@@ -345,6 +348,9 @@ function readStreamOutcome(r: Reader, end: number): task.StreamOutcome {
       case 56: m.attempt = r.int32(); break;
       case 66: m.workerId = r.string(); break;
       case 72: m.resultJsonString = r.bool(); break;
+      case 82: m.status = r.bytes(); break;
+      case 90: r.entry(m.metadata); break;
+      case 96: m.needsPlainCall = r.bool(); break;
       default: r.skip(tag);
     }
   }
@@ -689,6 +695,7 @@ function writeSubmitStreamRequest(w: Writer, m: task.SubmitStreamRequest): void 
 }
 
 function writeStreamTask(w: Writer, m: task.StreamTask): void {
+  if (m.methodCall !== false) w.bool(m.methodCall).tag(248);
   if (m.key !== "") w.string(m.key).tag(242);
   if (m.lingerMs !== 0n) w.int64(m.lingerMs).tag(120);
   if (m.priority !== 0) w.int32(m.priority).tag(88);

@@ -198,12 +198,12 @@ func (c *clientStream) accepted(batch []dispatch.Submission) {
 		f := c.flights.Find(b.Number)
 		switch {
 		case b.Err != nil:
-			if b.Err != c.refusedFor {
+			if b.Err != c.refusedFor { //nolint:errorlint // only the same value has the same refusal
 				c.s.Refusals.Task(c.stream.Context(), c.refused, told)
 				c.refusedFor, c.refused, told = b.Err, api.Refuse(b.Err), 0
 			}
 			told++
-			if full, ok := b.Err.(*dispatch.QueueFullError); ok && full.Own {
+			if full, ok := errors.AsType[*dispatch.QueueFullError](b.Err); ok && full.Own {
 				c.over = true
 			}
 			c.put(api.Answer{Number: b.Number, TaskID: b.Task.ID, IsMethodCall: f.isCall, Err: c.refused})

@@ -11,6 +11,7 @@ const closing = "<!-- /bench-peers -->"
 
 // markdown returns the table with its results, and says which rows have failed.
 func (t table) markdown(r results) string {
+	r = t.withShares(r)
 	head := t.head
 	for _, c := range t.columns {
 		head += " | " + c.title
@@ -23,10 +24,7 @@ func (t table) markdown(r results) string {
 	if r.hardware != "" {
 		note += " Machine: " + r.hardware + "."
 	}
-	for _, of := range t.rows {
-		if of.unlisted {
-			continue
-		}
+	for _, of := range t.listedRows() {
 		line := of.name
 		for _, c := range t.columns {
 			line += " | " + r.cell(of.name, c)

@@ -14,6 +14,9 @@ import (
 const (
 	temporalCLI = "1.7.0"
 	condaPrefix = "temporal-" + temporalCLI
+
+	traefikVersion = "3.7"
+	traefikPrefix  = "traefik-" + traefikVersion
 )
 
 // cached returns a path in the directory for the programs that the benchmark installs.
@@ -28,6 +31,22 @@ func cached(elements ...string) string {
 func typeScriptSDK() string { return filepath.Join(top(), "sdk", "typescript") }
 
 func condaProgram(name string) string { return cached(condaPrefix, "bin", name) }
+
+// traefikProgram prefers a Traefik on the path.
+func traefikProgram() string {
+	if installed("traefik") {
+		return "traefik"
+	}
+	return cached(traefikPrefix, "bin", "traefik")
+}
+
+// installTraefik returns no command if Traefik is installed.
+func installTraefik() [][]string {
+	if installed(traefikProgram()) {
+		return nil
+	}
+	return [][]string{{"micromamba", "create", "-y", "-p", cached(traefikPrefix), "-c", "conda-forge", "traefik=" + traefikVersion}}
+}
 
 func restateProgram() string {
 	arch := strings.Replace(runtime.GOARCH, "amd64", "x64", 1)
@@ -66,7 +85,10 @@ func ownBuilds(tables []table) (builds [][]string) {
 			builds = append(builds, buildApplications())
 		case "bad-day":
 			builds = append(builds, buildBalancer(), buildClient())
-		case "streams", "requests":
+		case "unary":
+			builds = append(builds, buildBalancer(), buildWorker())
+			builds = append(builds, installTraefik()...)
+		case "streams", "requests", "messages":
 			builds = append(builds, buildBalancer(), buildWorker())
 		default:
 			return nil
@@ -99,9 +121,10 @@ func prepare(ctx context.Context, withDebian bool) error {
 	if !installed(modernPython()) {
 		commands = append(commands, installModernPython())
 	}
+	commands = append(commands, installTraefik()...)
 	if withDebian {
 		commands = append(commands, []string{
-			"apt-get", "install", "-y", "--no-install-recommends", "--no-upgrade", "haproxy",
+			"apt-get", "install", "-y", "--no-install-recommends", "--no-upgrade", "haproxy", "nginx",
 			"gearman-job-server", "postgresql", "redis-server", "python3-celery", "python3-redis", "python3-grpcio", "python3-protobuf",
 		})
 	}

@@ -39,7 +39,7 @@ func allTables(z scale) []table {
 		jobsTable(z), loneTable(z), runsTable(z), callsTable(z),
 		outputTable(z), delayTable(z), insideTable(z), costTable(z), badDayTable(z),
 		streamsTable(z), requestsTable(z),
-		languagesTable(z),
+		languagesTable(z), unaryTable(z), messagesTable(z),
 	}
 }
 
@@ -51,7 +51,7 @@ func main() {
 	var o options
 	flag.TextVar(&o.tables, "tables", regexp.MustCompile(""),
 		"only the tables that match this `regexp`: jobs, lone, inside, calls, bad-day, streams, requests, runs, cost, output, delay, "+
-			"languages")
+			"languages, unary, messages")
 	flag.TextVar(&o.rows, "rows", regexp.MustCompile(""), "only the rows that match this `regexp`; they are not written")
 	flag.IntVar(&o.rounds, "rounds", 3, "rounds of each table")
 	flag.Float64Var((*float64)(&o.scale), "scale", 1, "multiplies times and numbers of tasks; below 1, nothing is written")
@@ -110,12 +110,16 @@ func (o *options) run(ctx context.Context) error {
 	byTable := map[string]results{}
 	for i, t := range chosen {
 		fmt.Printf("\n%s\n%s", t.markdown(all[i]), t.ratios(all[i]))
-		byTable[t.name] = all[i]
+		byTable[t.name] = t.withShares(all[i])
 	}
 	summary, isWhole := readmeTable(byTable, describeHardware())
 	fmt.Print("\n", summary)
 	if write && isWhole {
-		failures = errors.Join(failures, publishReadme(top(), summary))
+		failures = errors.Join(failures, publishReadme(top(), "readme", summary))
+	}
+	summary, isWhole = unaryReadmeTable(byTable["unary"])
+	if write && isWhole {
+		failures = errors.Join(failures, publishReadme(top(), "readme-unary", summary))
 	}
 	return errors.Join(failures, context.Cause(ctx))
 }
@@ -139,13 +143,14 @@ func (o *options) builds(chosen []table) [][]string {
 // choose returns the tables with the rows to measure. It builds the previous release, if there is one.
 func (o *options) choose(ctx context.Context) (chosen []table, err error) {
 	for _, t := range allTables(o.scale) {
-		t.rows = slices.DeleteFunc(t.rows, func(r row) bool {
+		isWanted := func(r row) bool {
 			if o.readme && !isInReadme(t.name, r.name) {
-				return true
+				return false
 			}
-			return !o.rows.MatchString(r.name) || r.unlisted && o.previous == ""
-		})
-		if o.tables.MatchString(t.name) && len(t.rows) > 0 {
+			return o.rows.MatchString(r.name) && (!r.unlisted || o.previous != "")
+		}
+		t.rows = slices.DeleteFunc(t.rows, func(r row) bool { return !isWanted(r) && !r.baseline })
+		if o.tables.MatchString(t.name) && slices.ContainsFunc(t.rows, isWanted) {
 			chosen = append(chosen, t)
 		}
 	}

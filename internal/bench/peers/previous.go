@@ -72,10 +72,13 @@ type trialReport struct {
 // rows returns the release's counterparts of the rows that are compared.
 func (r release) rows(t table, z scale) (rows []row) {
 	for _, ours := range t.rows {
-		if !ours.compared {
+		if !ours.compared && ours.startRelease == nil {
 			continue
 		}
 		theirs := row{name: previousPrefix + ours.name, unlisted: true}
+		if ours.startRelease != nil {
+			theirs.start = ours.startRelease(r)
+		}
 		for i := range ours.trials {
 			theirs.trials = append(theirs.trials, r.trial(trialOrder{t.name, ours.name, i, z}))
 		}
@@ -124,7 +127,8 @@ func runTrial(ctx context.Context, c config, reply say) error {
 	return nil
 }
 
-// ratios returns a table that divides each median by that of the previous release, or "" if that has no rows.
+// ratios returns a table that divides each figure by that of the previous release, or "" if that has no rows. A ratio
+// is the median over the pairs, which are neighbouring trials or slices.
 func (t table) ratios(r results) string {
 	var lines strings.Builder
 	for _, theirs := range t.rows {
@@ -138,7 +142,10 @@ func (t table) ratios(r results) string {
 				continue
 			}
 			ratio := "–"
-			if len(now) > 0 && len(before) > 0 {
+			switch {
+			case len(now) == len(before):
+				ratio = fmt.Sprintf("%.2f", median(quotients(now, before)))
+			case len(now) > 0 && len(before) > 0: // a trial has failed, so the pairs are unknown
 				ratio = fmt.Sprintf("%.2f", median(now)/median(before))
 			}
 			fmt.Fprintf(&lines, "| %s | %s | %s | %s | %s |\n", ours, c.title, r.cell(ours, c), r.cell(theirs.name, c), ratio)

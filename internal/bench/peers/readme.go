@@ -95,9 +95,25 @@ func readmeTable(run map[string]results, hardware string) (string, bool) {
 	return text.String(), true
 }
 
-// publishReadme writes the result of readmeTable into the repository at root.
-func publishReadme(root, table string) error {
+// unaryReadmeTable returns the README's line for gRPC from the shares of the table of unary calls. It returns false if
+// a figure was not measured.
+func unaryReadmeTable(r results) (string, bool) {
+	line := "| gRPC calls a second, 64 at a time, as a share of the best proxy's |"
+	for _, name := range []string{noFrontName, plainStubName, streamStubName} {
+		if len(r.values[[2]string{name, someCallers.title}]) == 0 {
+			return "", false
+		}
+		line += " " + r.cell(name, someCallers) + " |"
+	}
+	head := fmt.Sprintf("| | no proxy | %s | %s |\n|---|---|---|---|\n", plainStubName, streamStubName)
+	note := fmt.Sprintf("The better of HAProxy and Nginx has 1.00, which is %s calls a second on %s.",
+		r.cell(bestBaseline, someCallers), r.hardware)
+	return head + line + "\n\n" + note + "\n", true
+}
+
+// publishReadme writes a table between the README's markers that have this name, in the repository at root.
+func publishReadme(root, name, table string) error {
 	return rewrite(filepath.Join(root, "README.md"), func(page string) (string, error) {
-		return replaced(page, "readme", table)
+		return replaced(page, name, table)
 	})
 }

@@ -85,7 +85,7 @@ func TestPublishReadme_Table_ReplacesOneWithTheSameRows(t *testing.T) {
 	if err := os.WriteFile(file, readme, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if err := publishReadme(filepath.Dir(file), "the new table\n"); err != nil {
+	if err := publishReadme(filepath.Dir(file), "readme", "the new table\n"); err != nil {
 		t.Fatal(err)
 	}
 	got, err := os.ReadFile(file)

@@ -54,6 +54,7 @@ var roles = map[string]func(context.Context, config, say) error{
 	"client": runClient, "worker": runWorker, "trial": runTrial, "floor": runFloor,
 	"sdk-pool": runSDKPool, "http-pool": runHTTPPool,
 	"sdk-source": runSDKSource, "http-source": runHTTPSource,
+	"services-source": runServicesSource, "grpc-source": runGRPCSource,
 }
 
 // gcPercent is the same for all clients and workers, so that their garbage collectors

@@ -23,6 +23,7 @@ type stage struct {
 	addresses []string // of the servers, for clients and workers
 	server    *process // the last that was started
 	database  *servers.Postgres
+	sources   []string // of the gRPC servers that fronts share
 	cleanups  []func()
 }
 
@@ -101,6 +102,11 @@ func (s *stage) balancer(ctx context.Context) error {
 
 // webBalancer starts a balancer without a disk, and returns the addresses of its gRPC port and its HTTP port.
 func (s *stage) webBalancer(ctx context.Context, flags ...string) (rpc, web string, err error) {
+	return s.webBalancerOf(ctx, balancerProgram(), flags...)
+}
+
+// webBalancerOf is webBalancer with the path of a balancer.
+func (s *stage) webBalancerOf(ctx context.Context, program string, flags ...string) (rpc, web string, err error) {
 	if rpc, _, err = s.newAddress(); err != nil {
 		return "", "", err
 	}
@@ -108,7 +114,7 @@ func (s *stage) webBalancer(ctx context.Context, flags ...string) (rpc, web stri
 		return "", "", err
 	}
 	placement := []string{"--store", "memory:", "--grpc", rpc, "--http", web, "--legacy-clients=", "--legacy-workers="}
-	return rpc, web, s.serve(ctx, nil, balancerProgram(), append(placement, flags...)...)
+	return rpc, web, s.serve(ctx, nil, program, append(placement, flags...)...)
 }
 
 // cluster returns a starter of balancers that share a PostgreSQL.

@@ -13,6 +13,15 @@ func median(v []float64) float64 {
 	return (v[len(v)/2] + v[(len(v)-1)/2]) / 2
 }
 
+// quotients divides two lists of equal length, pair by pair.
+func quotients(dividends, divisors []float64) []float64 {
+	q := make([]float64, len(dividends))
+	for i := range q {
+		q[i] = dividends[i] / divisors[i]
+	}
+	return q
+}
+
 // percentile returns the least time that p percent of the times do not exceed, in microseconds.
 func percentile(times []time.Duration, p int) float64 {
 	sorted := slices.Sorted(slices.Values(times))
@@ -36,11 +45,21 @@ func count(v float64) string {
 	return text
 }
 
+// shareOrCount formats a share with two decimals. No share reaches 20, so a larger number is a rate.
+func shareOrCount(v float64) string {
+	if v >= 20 {
+		return count(v)
+	}
+	return fmt.Sprintf("%.2f", v)
+}
+
 // duration formats microseconds with at least two significant digits.
 func duration(us float64) string {
 	switch {
 	case us == 0: // there was no task
 		return "–"
+	case us < 10:
+		return fmt.Sprintf("%.1f µs", us)
 	case us < 1000:
 		return fmt.Sprintf("%.0f µs", us)
 	case us < 10_000:

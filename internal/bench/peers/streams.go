@@ -19,9 +19,10 @@ const (
 // front is what stands between callers and the source of answers.
 type front struct {
 	streamURL, replyURL string
-	// fileURL gives fileBytes by GET. It is empty for a front that does not lead to an HTTP server.
-	fileURL string
-	pids    []string // of the processes that only pass answers on
+	// fileURL gives fileBytes by GET, and socketURL is a WebSocket that echoes. They are empty for a front that does
+	// not lead to an HTTP server.
+	fileURL, socketURL string
+	pids               []string // of the processes that only pass answers on
 }
 
 // frontStarter starts a front with its source.
@@ -118,14 +119,18 @@ func frontRow(name string, start frontStarter, measure func(context.Context, fro
 // frontAt returns a front with the paths of runHTTPSource.
 func frontAt(url string, pids ...string) front {
 	return front{
-		streamURL: url + "/" + streamFunction, replyURL: url + "/" + replyFunction, fileURL: url + filePath, pids: pids,
+		streamURL: url + "/" + streamFunction, replyURL: url + "/" + replyFunction,
+		fileURL: url + filePath, socketURL: url + socketPath, pids: pids,
 	}
 }
 
 func (s *stage) serverPID() string { return strconv.Itoa(s.server.cmd.Process.Pid) }
 
-func (s *stage) httpSource() (address string, err error) {
-	p, err := s.play(self, config{Role: "http-source"})
+func (s *stage) httpSource() (address string, err error) { return s.source("http-source") }
+
+// source starts a server in this role.
+func (s *stage) source(role string) (address string, err error) {
+	p, err := s.play(self, config{Role: role})
 	if err == nil {
 		err = p.expect("ready", &address)
 	}
@@ -194,11 +199,17 @@ func forwardFront(flags ...string) frontStarter {
 			return front{}, err
 		}
 		args := append([]string{"--balancer", rpc, "--slots", "512", "--forward", "source=http://" + source}, flags...)
-		forwarder, err := spawn(s.dir, nil, cached("worker"), args...)
-		if err != nil {
-			return front{}, err
-		}
-		s.onEnd(forwarder.end)
-		return frontAt("http://"+web+"/http/source", s.serverPID(), strconv.Itoa(forwarder.cmd.Process.Pid)), nil
+		pid, err := s.forwarder(args...)
+		return frontAt("http://"+web+"/http/source", s.serverPID(), pid), err
 	}
+}
+
+// forwarder starts reparto-worker.
+func (s *stage) forwarder(args ...string) (pid string, err error) {
+	p, err := spawn(s.dir, nil, cached("worker"), args...)
+	if err != nil {
+		return "", err
+	}
+	s.onEnd(p.end)
+	return strconv.Itoa(p.cmd.Process.Pid), nil
 }

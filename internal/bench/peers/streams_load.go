@@ -55,8 +55,13 @@ func (c webCaller) reply(ctx context.Context, url string) error {
 func awaitReply(ctx context.Context, url string) error {
 	c := newWebCaller()
 	defer c.CloseIdleConnections()
+	return await(ctx, func() error { return c.reply(ctx, url) })
+}
+
+// await repeats try until it succeeds. If ctx ends first, await returns the last error.
+func await(ctx context.Context, try func() error) error {
 	for {
-		err := c.reply(ctx, url)
+		err := try()
 		if err == nil {
 			return nil
 		}

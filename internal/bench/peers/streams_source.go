@@ -52,6 +52,7 @@ func sourceRoutes() http.Handler {
 		})
 	})
 	routes.HandleFunc(filePath, serveFile)
+	routes.HandleFunc(socketPath, echoSocket)
 	return routes
 }
 

@@ -18,6 +18,8 @@ type table struct {
 	rows    []row
 	// waits is how long each trial mostly waits. Unless it is 0, all trials of a round run side by side.
 	waits time.Duration
+	// paired is set if the rows take turns in slices. They then have start instead of trials.
+	paired *pairing
 }
 
 type column struct {
@@ -30,6 +32,11 @@ type row struct {
 	trials   []trial
 	compared bool // with the previous release
 	unlisted bool // measured only for that comparison
+
+	// For a table with a pairing.
+	start        contenderStarter
+	startRelease func(release) contenderStarter // set if the row is compared with the previous release
+	baseline     bool                           // shares refer to the best of these rows, so they always run
 }
 
 // trial measures some cells of a row on an empty stage. With an error, it returns those that it has completed.
@@ -68,6 +75,11 @@ func (r *results) addRound(ctx context.Context, t table) (failures error) {
 	}
 	r.rounds++
 	began := time.Now()
+	defer func() { r.lastRound = time.Since(began) }()
+	if t.paired != nil {
+		complain("round %d: %s", r.rounds, t.name)
+		return r.addPairedRound(ctx, t)
+	}
 	var running sync.WaitGroup
 	var mu sync.Mutex // guards r and failures
 	run := func(of row, try trial) {
@@ -90,7 +102,6 @@ func (r *results) addRound(ctx context.Context, t table) (failures error) {
 		}
 	}
 	running.Wait()
-	r.lastRound = time.Since(began)
 	return failures
 }
 

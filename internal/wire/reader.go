@@ -193,10 +193,8 @@ func (d *decoder) payload(b []byte) []byte {
 	switch {
 	case len(b) == 0:
 		return nil
-	case d.aliasAbove > 0 && len(b) > d.aliasAbove:
-		return b[:len(b):len(b)]
-	case len(b) > maxChunked:
-		return append([]byte(nil), b...)
+	case d.mayAlias(b), len(b) > maxChunked:
+		return d.ownPayload(b)
 	case cap(d.blob)-len(d.blob) < len(b):
 		d.blob = make([]byte, 0, d.chunkSize(len(b)))
 	}
@@ -204,6 +202,17 @@ func (d *decoder) payload(b []byte) []byte {
 	d.blob = append(d.blob, b...)
 	return d.blob[from:len(d.blob):len(d.blob)]
 }
+
+// ownPayload is like payload, but the result shares no chunk with other values.
+func (d *decoder) ownPayload(b []byte) []byte {
+	if d.mayAlias(b) {
+		return b[:len(b):len(b)]
+	}
+	return append([]byte(nil), b...)
+}
+
+// mayAlias reports whether b is most of the copy that splitField has made.
+func (d *decoder) mayAlias(b []byte) bool { return d.aliasAbove > 0 && len(b) > d.aliasAbove }
 
 // seedChunks has the unused ends of the chunks from which seeds are cut.
 var seedChunks = sync.Pool{New: func() any { return new([]byte) }}

@@ -400,6 +400,7 @@ func TestMarshal_WorkersFrame_SharesUnlessItHasSaves(t *testing.T) {
 	for m, want := range map[*pb.WorkRequest]bool{
 		{TaskResults: []*pb.TaskResult{{Result: large}}}:                  true,
 		{Output: []*pb.Output{{Token: 1, Items: []*pb.OutputItem{item}}}}: true,
+		{Relayed: []*pb.Relayed{{Token: 1, Data: large}}}:                 true,
 		{Saves: []*pb.Save{{Journal: large}}}:                             false,
 	} {
 		data, err := Codec{Share: true}.Marshal(m)

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"reparto/gen/reason"
+	"reparto/internal/wire"
 	"reparto/internal/wire/method"
 	"reparto/internal/wire/relay"
 )
@@ -107,27 +108,28 @@ func (a *relayedAnswer) sendHead() error {
 		return nil
 	}
 	a.hasHead = true
-	return a.send(relay.Head, method.EncodeHead(a.takeHeader()))
+	head := method.EncodeHead(a.takeHeader())
+	return a.send(func() error { return a.call.Send(relay.Head, head) })
 }
 
-// send returns a status. The caller holds a.sending.
-func (a *relayedAnswer) send(kind relay.Kind, data []byte) error {
+// send calls one of the call's methods that send, and returns a status. The caller holds a.sending.
+func (a *relayedAnswer) send(send func() error) error {
 	if a.hasEnded {
 		return brokenRelay(io.EOF)
 	}
-	if err := a.call.Send(kind, data); err != nil {
+	if err := send(); err != nil {
 		return brokenRelay(err)
 	}
 	return nil
 }
 
-func (a *relayedAnswer) sendMessage(data []byte) error {
+func (a *relayedAnswer) sendMessage(message wire.Parts) error {
 	a.sending.Lock()
 	defer a.sending.Unlock()
 	if err := a.sendHead(); err != nil {
 		return err
 	}
-	return a.send(relay.Data, data)
+	return a.send(func() error { return a.call.SendParts(message) })
 }
 
 // end is for a method that has returned. It returns nil when the balancer has passed on the whole answer. Without
@@ -157,18 +159,21 @@ func (s *serverStream) SendHeader(md metadata.MD) error { return s.answer.SendHe
 func (s *serverStream) SetTrailer(md metadata.MD)       { _ = s.answer.SetTrailer(md) } // it never fails
 
 func (s *serverStream) SendMsg(m any) error {
+	if message, isForwarded := m.(*wire.Parts); isForwarded {
+		return s.answer.sendMessage(*message)
+	}
 	data, err := encodeResponse(m)
 	if err != nil {
 		return err
 	}
-	return s.answer.sendMessage(data)
+	return s.answer.sendMessage(wire.PartsOf(data))
 }
 
 func (s *serverStream) RecvMsg(m any) error {
 	if s.hasAll {
 		return io.EOF
 	}
-	kind, data, err := s.answer.call.Recv()
+	kind, message, err := s.answer.call.RecvParts()
 	if err != nil {
 		return brokenRelay(err)
 	}
@@ -176,5 +181,9 @@ func (s *serverStream) RecvMsg(m any) error {
 		s.hasAll = true
 		return io.EOF
 	}
-	return decodeRequest(data, m)
+	if to, isForwarded := m.(*wire.Parts); isForwarded {
+		*to = message
+		return nil
+	}
+	return decodeRequest(message.Join(), m)
 }

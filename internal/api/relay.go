@@ -14,6 +14,7 @@ import (
 	"reparto/internal/engine/account"
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/engine/output"
+	"reparto/internal/wire"
 	"reparto/internal/wire/method"
 	"reparto/internal/wire/relay"
 )
@@ -29,13 +30,13 @@ const (
 // They may block, and must fail once the border has ended the call.
 type RelayCaller interface {
 	// Recv returns the next request message, or io.EOF after the last one. At any other error, the border must end the
-	// call's context. Without a Window, the message need only be valid until the next Recv.
-	Recv() ([]byte, error)
+	// call's context. The border must not modify the message afterwards.
+	Recv() (wire.Parts, error)
 	// SendHead gets the worker's HEAD, which the border must check.
 	SendHead(head []byte) error
 	// Send blocks for as long as the connection holds more than RelayBatchBytes, even beyond the end of the call.
 	// io.EOF ends the call as if the answer were whole.
-	Send(message []byte) error
+	Send(message wire.Parts) error
 }
 
 // RelayedMethod is a call of a gRPC method of any kind, whose messages are relayed.

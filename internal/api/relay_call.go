@@ -11,6 +11,7 @@ import (
 
 	"reparto/gen/reason"
 	"reparto/internal/engine/output"
+	"reparto/internal/wire"
 	"reparto/internal/wire/relay"
 )
 
@@ -178,10 +179,10 @@ func (r *relayedCall) splice() {
 func passRequests(methodName string, requests *earlyRequests, worker *relay.Conn) {
 	err := worker.Send(relay.Head, []byte(methodName))
 	for err == nil {
-		var message []byte
+		var message wire.Parts
 		message, err = requests.next()
 		if err == nil {
-			err = worker.Send(relay.Data, message)
+			err = worker.SendParts(message)
 		} else if errors.Is(err, io.EOF) {
 			_ = worker.Send(relay.End, nil) // await gets the error too
 		}
@@ -191,14 +192,14 @@ func passRequests(methodName string, requests *earlyRequests, worker *relay.Conn
 // passResponses returns nil when it has passed on the whole answer.
 func passResponses(worker *relay.Conn, caller RelayCaller, backlog *output.RelayBacklog) error {
 	for isFirst := true; ; isFirst = false {
-		kind, data, err := worker.Recv()
+		kind, message, err := worker.RecvParts()
 		switch {
 		case err != nil || kind == relay.End:
 			return err
 		case kind == relay.Data:
-			err = passMessage(data, caller, backlog)
+			err = passMessage(message, caller, backlog)
 		case isFirst:
-			err = caller.SendHead(data)
+			err = caller.SendHead(message.Join())
 		default:
 			err = errors.New("the worker has sent a head that is not its first frame")
 		}
@@ -211,8 +212,8 @@ func passResponses(worker *relay.Conn, caller RelayCaller, backlog *output.Relay
 	}
 }
 
-func passMessage(message []byte, caller RelayCaller, backlog *output.RelayBacklog) error {
-	if err := backlog.Pin(len(message)); err != nil {
+func passMessage(message wire.Parts, caller RelayCaller, backlog *output.RelayBacklog) error {
+	if err := backlog.Pin(message.Len()); err != nil {
 		return err
 	}
 	defer backlog.Unpin()

@@ -10,6 +10,7 @@ import (
 	"reparto/gen/reason"
 	"reparto/internal/engine/account"
 	"reparto/internal/engine/output"
+	"reparto/internal/wire"
 	"reparto/internal/wire/remedy"
 )
 
@@ -38,8 +39,8 @@ type earlyRequests struct {
 	m      *RelayedMethod
 
 	// These are nil unless the call reads ahead.
-	messages chan []byte // closed when the reading has ended
-	err      error       // of the caller's Recv; set before messages is closed
+	messages chan wire.Parts // closed when the reading has ended
+	err      error           // of the caller's Recv; set before messages is closed
 
 	mu         sync.Mutex
 	held       account.Holding
@@ -84,7 +85,7 @@ func (e *earlyRequests) release() {
 
 // readAhead begins to read the first requests. The channel is closed if the call must end with errEarlyFull.
 func (e *earlyRequests) readAhead() <-chan struct{} {
-	e.messages = make(chan []byte, readAheadMessages)
+	e.messages = make(chan wire.Parts, readAheadMessages)
 	refused := make(chan struct{})
 	e.m.Go(func() {
 		defer close(e.messages)
@@ -105,7 +106,7 @@ func (e *earlyRequests) readFirst() bool {
 			return true
 		}
 		e.messages <- message
-		bytes += len(message)
+		bytes += message.Len()
 		if bytes >= readAheadBytes {
 			break
 		}
@@ -117,7 +118,7 @@ func (e *earlyRequests) readFirst() bool {
 }
 
 // next is like RelayCaller.Recv, and begins with the requests that were read ahead.
-func (e *earlyRequests) next() ([]byte, error) {
+func (e *earlyRequests) next() (wire.Parts, error) {
 	if e.messages != nil {
 		if message, ok := <-e.messages; ok {
 			return message, nil

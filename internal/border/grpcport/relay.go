@@ -40,8 +40,8 @@ type relayCaller struct {
 // queuedMessageBytes is about what gRPC needs for a queued message, beside its data.
 const queuedMessageBytes = 256
 
-func (c *relayCaller) Recv() ([]byte, error) {
-	var message wire.Raw
+func (c *relayCaller) Recv() (wire.Parts, error) {
+	var message wire.Parts
 	err := c.RecvMsg(&message)
 	return message, err
 }
@@ -55,18 +55,18 @@ func (c *relayCaller) SendHead(head []byte) error {
 }
 
 // Send does not wait for each small message, so that gRPC can write several at once. gRPC frees them in order.
-func (c *relayCaller) Send(message []byte) error {
-	c.batched += len(message) + queuedMessageBytes
+func (c *relayCaller) Send(message wire.Parts) error {
+	c.batched += message.Len() + queuedMessageBytes
 	if c.batched > api.RelayBatchBytes {
 		c.batched = 0
 		return c.sendAndWait(message)
 	}
-	return c.ServerStream.SendMsg(new(wire.Raw(message)))
+	return c.ServerStream.SendMsg(&message)
 }
 
 // sendAndWait waits until gRPC has freed the message. For a client that does not read, gRPC keeps it even after the
 // call's end, and frees none when the connection closes.
-func (c *relayCaller) sendAndWait(message []byte) error {
+func (c *relayCaller) sendAndWait(message wire.Parts) error {
 	freed := make(chan struct{})
 	var holders atomic.Int32 // the buffers that gRPC has, and this function until SendMsg has returned
 	hold := func(n int) {
@@ -76,7 +76,7 @@ func (c *relayCaller) sendAndWait(message []byte) error {
 	}
 	c.moved, c.buffered, c.watchAll = func() {}, hold, true
 	hold(1)
-	err := c.SendMsg(new(wire.Raw(message)))
+	err := c.SendMsg(&message)
 	hold(-1)
 	if err != nil {
 		return err

@@ -2,6 +2,7 @@ package httpport
 
 import (
 	"bufio"
+	"bytes"
 	"errors"
 	"io"
 	"net"
@@ -16,6 +17,7 @@ import (
 	"reparto/gen/reason"
 	"reparto/internal/api"
 	"reparto/internal/host/listen"
+	"reparto/internal/wire"
 	"reparto/internal/wire/forward"
 	duplex "reparto/internal/wire/relay"
 )
@@ -60,7 +62,7 @@ type webSocket struct {
 	conn      net.Conn // nil unless the socket has opened
 
 	chunks *duplex.Chunks // set with conn; only Recv uses it
-	goneAt time.Time      // when a write has first found the caller gone; only Send uses it
+	goneAt time.Time      // when a write has first found the caller gone; only write uses it
 }
 
 // newWebSocket returns the caller's end of a handshake, and its options for the call. Call end after the call.
@@ -83,7 +85,7 @@ func (s *webSocket) SendHead(head []byte) error {
 	var text strings.Builder
 	text.WriteString("HTTP/1.1 101 Switching Protocols\r\n")
 	_ = header.Write(&text) // a Builder never fails
-	return s.Send([]byte(text.String() + "\r\n"))
+	return s.write([]byte(text.String() + "\r\n"))
 }
 
 func (s *webSocket) takeConnection() error {
@@ -121,19 +123,22 @@ func (s *webSocket) settle() {
 }
 
 // Recv returns the caller's next bytes, or io.EOF once it has closed the socket in any way.
-func (s *webSocket) Recv() ([]byte, error) {
+func (s *webSocket) Recv() (wire.Parts, error) {
 	<-s.settled
 	if s.conn == nil {
 		return nil, io.EOF
 	}
 	if data := s.chunks.Next(); data != nil {
-		return data, nil
+		return wire.Parts{bytes.Clone(data)}, nil
 	}
 	return nil, io.EOF
 }
 
-// Send discards the bytes for a caller that has left, so that the caller's last bytes still reach the server.
-func (s *webSocket) Send(data []byte) error {
+// Send writes the server's next bytes.
+func (s *webSocket) Send(message wire.Parts) error { return s.write(message.Join()) }
+
+// write discards the bytes for a caller that has left, so that the caller's last bytes still reach the server.
+func (s *webSocket) write(data []byte) error {
 	switch {
 	case s.conn == nil:
 		return brokenAnswer("it has data before the response to the handshake")

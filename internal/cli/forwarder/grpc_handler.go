@@ -110,7 +110,7 @@ func (h *grpcHandler) relay(_ any, caller grpc.ServerStream) error {
 		}
 	}
 	for {
-		var message wire.Raw
+		var message wire.Parts
 		err := server.RecvMsg(&message)
 		if err != nil {
 			caller.SetTrailer(server.Trailer())
@@ -125,7 +125,7 @@ func (h *grpcHandler) relay(_ any, caller grpc.ServerStream) error {
 // relayRequests returns at the latest when the caller's context ends. The server's RecvMsg reports all errors.
 func relayRequests(caller grpc.ServerStream, server grpc.ClientStream) {
 	for {
-		var message wire.Raw
+		var message wire.Parts
 		err := caller.RecvMsg(&message)
 		if errors.Is(err, io.EOF) {
 			_ = server.CloseSend()

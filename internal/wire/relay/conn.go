@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	pb "reparto/gen/reparto/v1"
+	"reparto/internal/wire"
 )
 
 // Kind says what Send sends, or Recv has received.
@@ -23,7 +24,7 @@ const (
 
 const (
 	// MaxFrame is the most data in a frame, in bytes. It keeps large messages from delaying other calls.
-	MaxFrame = 64 << 10
+	MaxFrame = wire.PartSize
 	// window is how many bytes a sender may have used before it waits. Each credit gives one grant back.
 	window = 256 << 10
 	grant  = window / 2
@@ -105,18 +106,28 @@ func (c *Conn) Send(kind Kind, data []byte) error {
 	if kind != Data && len(data) > MaxFrame {
 		return fmt.Errorf("%w: the head has %d bytes; the limit is %d", ErrTooLarge, len(data), MaxFrame)
 	}
-	rest := data
-	for ; len(rest) > MaxFrame; rest = rest[MaxFrame:] {
-		if err := c.sendFrame(pb.Relayed_KIND_PART, rest[:MaxFrame], len(data)); err != nil {
+	if len(data) > MaxFrame {
+		return c.SendParts(wire.PartsOf(bytes.Clone(data)))
+	}
+	return c.sendFrame(kind, bytes.Clone(data), len(data))
+}
+
+// SendParts is like Send with Data, but queues the parts themselves. They must not be modified afterwards.
+func (c *Conn) SendParts(message wire.Parts) error {
+	if len(message) == 0 {
+		return c.sendFrame(Data, nil, 0)
+	}
+	size, last := message.Len(), len(message)-1
+	for _, part := range message[:last] {
+		if err := c.sendFrame(pb.Relayed_KIND_PART, part, size); err != nil {
 			return err
 		}
 	}
-	return c.sendFrame(kind, rest, len(data))
+	return c.sendFrame(Data, message[last], size)
 }
 
 func (c *Conn) sendFrame(kind Kind, data []byte, messageSize int) error {
 	defer c.mux.opt.Wake()
-	data = bytes.Clone(data)
 	c.mux.mu.Lock()
 	defer c.mux.mu.Unlock()
 	if c.used >= window {
@@ -194,21 +205,24 @@ func (c *Conn) receive(kind Kind, data []byte) {
 
 // Recv blocks until the peer has sent a Head, a whole Data, or End. It returns Err once the call has ended.
 func (c *Conn) Recv() (Kind, []byte, error) {
-	var parts [][]byte
+	kind, message, err := c.RecvParts()
+	return kind, message.Join(), err
+}
+
+// RecvParts is like Recv, but does not join the frames of a message.
+func (c *Conn) RecvParts() (Kind, wire.Parts, error) {
+	var parts wire.Parts
 	for {
 		f, mustWake, err := c.nextFrame(len(parts) * MaxFrame)
 		if mustWake {
 			c.mux.opt.Wake()
 		}
-		switch {
-		case err != nil:
+		if err != nil {
 			return 0, nil, err
-		case f.kind == pb.Relayed_KIND_PART:
-			parts = append(parts, f.data)
-		case parts == nil:
-			return f.kind, f.data, nil
-		default:
-			return f.kind, bytes.Join(append(parts, f.data), nil), nil
+		}
+		parts = append(parts, f.data)
+		if f.kind != pb.Relayed_KIND_PART {
+			return f.kind, parts, nil
 		}
 	}
 }

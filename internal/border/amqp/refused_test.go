@@ -114,9 +114,8 @@ func TestRun_RabbitMQIsFullAtTheStart_Consumes(t *testing.T) {
 }
 
 func TestRun_RefusedQueueGoneOrFullLater_OthersRunAndNoneIsLost(t *testing.T) {
-	for name, arguments := range map[string]amqp.Table{
-		"gone": nil, "full": {"x-max-length": int32(0), "x-overflow": "reject-publish"},
-	} {
+	const room = 3
+	for name, isFull := range map[string]bool{"gone": false, "full": true} {
 		t.Run(name, func(t *testing.T) {
 			m := openBroker(t, servers.SharedRabbitMQ(t))
 			m.options = func(o *Options) { o.Prefetch, o.RejectFailed = 2, true }
@@ -125,8 +124,14 @@ func TestRun_RefusedQueueGoneOrFullLater_OthersRunAndNoneIsLost(t *testing.T) {
 			log.WaitFor(t, `consuming the queue`)
 			refused := m.queue + refusedSuffix
 			m.server.DeleteQueue(t, refused)
-			if arguments != nil {
-				m.declare(refused, arguments)
+			if isFull {
+				m.declare(refused, amqp.Table{"x-max-length": int32(room), "x-overflow": "reject-publish"})
+				defer m.server.DeleteQueue(t, refused) // a repeat of the test declares it without arguments
+				for range room {
+					if err := m.ch.PublishWithContext(t.Context(), "", refused, false, false, amqp.Publishing{}); err != nil {
+						t.Fatal(err)
+					}
+				}
 			}
 			m.send(amqp.Publishing{MessageId: "large-1", Body: tooLarge})
 			m.send(amqp.Publishing{MessageId: "large-2", Body: tooLarge})
@@ -134,10 +139,14 @@ func TestRun_RefusedQueueGoneOrFullLater_OthersRunAndNoneIsLost(t *testing.T) {
 			m.send(amqp.Publishing{MessageId: "good", ReplyTo: m.reply})
 			m.get(m.reply)
 			log.WaitFor(t, `refused messages can't be moved`)
-			if arguments != nil {
-				m.server.DeleteQueue(t, refused)
+			// The full queue must not be deleted: RabbitMQ would confirm a message that is on its way there.
+			if isFull {
+				for range room {
+					m.get(refused)
+				}
+			} else {
+				m.declare(refused, nil)
 			}
-			m.declare(refused, nil)
 			reasons := map[string]any{}
 			for range 3 {
 				got := m.get(refused)

@@ -164,11 +164,15 @@ func servicesFront(balancer string, workers driver) grpcFrontStarter {
 			return grpcFront{}, err
 		}
 		for range workerProcesses {
-			if _, err := s.play(workers, config{Role: "services-source", Address: rpc}); err != nil {
+			p, err := s.play(workers, config{Role: "services-source", Address: rpc})
+			if err == nil {
+				err = p.expect("ready", nil) // awaitWorkers has today's SDK, which refuses an earlier balancer
+			}
+			if err != nil {
 				return grpcFront{}, err
 			}
 		}
-		return grpcFront{[]string{rpc}, []string{s.serverPID()}}, awaitWorkers(ctx, rpc)
+		return grpcFront{[]string{rpc}, []string{s.serverPID()}}, nil
 	}
 }
 

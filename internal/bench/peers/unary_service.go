@@ -52,8 +52,8 @@ func runGRPCSource(ctx context.Context, _ config, reply say) error {
 	return server.Serve(l)
 }
 
-// runServicesSource serves echoService as a worker.
-func runServicesSource(ctx context.Context, c config, _ say) error {
+// runServicesSource serves echoService as a worker, and says "ready" when it has registered.
+func runServicesSource(ctx context.Context, c config, reply say) error {
 	conn, err := dial(c.Address)
 	if err != nil {
 		return err
@@ -61,5 +61,7 @@ func runServicesSource(ctx context.Context, c config, _ say) error {
 	defer conn.Close()
 	services := &worker.Services{}
 	testpb.RegisterBenchmarkServiceServer(services, echoService{})
-	return worker.Run(ctx, conn, services.Handlers(), worker.Options{Log: slog.New(slog.DiscardHandler)})
+	return worker.Run(ctx, conn, services.Handlers(), worker.Options{
+		Log: slog.New(slog.DiscardHandler), OnRegistered: func(worker.Registration) { reply("ready", nil) },
+	})
 }

@@ -21,7 +21,8 @@ func TestTask_EveryFieldSet_FillsTheMessages(t *testing.T) {
 	durable.Enqueue(enqueue)
 	for _, m := range []proto.Message{stream, task.Submit(), enqueue} {
 		// The SDK sets these itself, or never.
-		if unset := testkit.UnsetFields(m, "number", "text", "payload_ref", "download_result", "fresh_id", "age"); unset != nil {
+		unset := testkit.UnsetFields(m, "number", "method_call", "text", "payload_ref", "download_result", "fresh_id", "age")
+		if unset != nil {
 			t.Errorf("%T lacks %v", m, unset)
 		}
 	}

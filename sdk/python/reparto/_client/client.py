@@ -7,9 +7,11 @@ from typing import TYPE_CHECKING
 from .calls import _Calls
 from .environment import DEFAULT_ADDRESS
 from .options import ClientOptions
+from .stub_channel import StubChannel
 from .sync import SyncClient
 
 if TYPE_CHECKING:
+    import grpc
     from typing_extensions import Unpack
 
 
@@ -37,6 +39,26 @@ class Client(_Calls):
     def sync(address: str = DEFAULT_ADDRESS, **options: Unpack[ClientOptions]) -> SyncClient:
         """Return a client whose methods block, and which any number of threads may share."""
         return SyncClient(address, **options)
+
+    def channel(self) -> grpc.aio.Channel:
+        """Return a channel for the generated stubs of gRPC services that run as workers.
+
+        Its unary calls share the stream of `submit`, so many concurrent calls cost less than on a
+        plain channel. Each has the statuses, metadata and deadline of a plain call, and starts at
+        most once. Streaming methods make plain calls. So does any unary call that would not be the
+        same on the stream, or that finds no stream open, such as the first.
+
+        Call it in the client's event loop. Closing the client closes the channel.
+
+        Raises:
+            NotImplementedError: The client is a fake, or a fake intercepts its calls.
+        """
+        if self._stand_in:
+            raise NotImplementedError(
+                "a fake has no channel for gRPC stubs: use reparto.testing.balancer"
+            )
+        connection = self._connect()
+        return StubChannel(self, connection.submitter, connection.plain_calls)
 
     async def __aenter__(self) -> Client:
         self._reopen()

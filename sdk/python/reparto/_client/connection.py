@@ -30,6 +30,7 @@ from . import options as _options
 from .enqueue import Enqueuer
 from .graphs import Graph
 from .info import failure_in, result_of
+from .plain_calls import PlainCalls
 from .storing import Storing
 from .stream_calls import StreamCalls
 from .stream_reading import Deliver
@@ -62,13 +63,19 @@ class Connection:
         self._aio_streams = StreamCalls(self._aio_unary)
         self._threaded_streams = StreamCalls(self.unary)
         self._blobs = Blobs(self.unary)
+        self.plain_calls = PlainCalls(endpoint)
         self._pid = os.getpid()
 
     async def close(self) -> None:
         self.unary.close()
         self._aio_unary.close()
         self._blobs.close()
-        await asyncio.gather(self.submitter.close(), self.enqueuer.close(), self._waits.close())
+        await asyncio.gather(
+            self.submitter.close(),
+            self.enqueuer.close(),
+            self._waits.close(),
+            self.plain_calls.close(),
+        )
 
     def abandon(self) -> None:
         """End the threads of a client that has no calls. Any thread may call it."""

@@ -29,6 +29,9 @@ _PATH = "/reparto.v1.TaskService/SubmitStream"
 _TICK = 0.1
 EXPIRY_GRACE = 2.0  # seconds for the balancer's own, more detailed report of a timeout
 _SLOWEST_LINK = 16 << 10  # bytes a second
+# Seconds for which `is_accepting` asks for no stream after a final refusal. For example, a client
+# has no right to a stream if each call brings its own token, and the balancer logs every refusal.
+_REFUSAL_PAUSE = 60.0
 
 
 class Call:
@@ -37,6 +40,8 @@ class Call:
     task_id = ""
     idempotent = False
     waiting_since = 0.0
+    expiry_grace = EXPIRY_GRACE
+    is_method = False  # StreamTask.method_call
 
     def __init__(
         self, result: asyncio.Future[bytes], fields: bytes, payload: bytes, timeout: float
@@ -47,6 +52,15 @@ class Call:
         self.deadline = time.monotonic() + timeout if timeout else math.inf
         self.number = 0  # on its current stream
         self.frame = b""
+
+    def answer(self, outcome: pb.StreamOutcome) -> None:
+        """Take an outcome that has no result. The call of a method takes any outcome here."""
+        if outcome.HasField("error"):
+            self.fail(_status.from_message(outcome.error, outcome.task_id))
+        elif outcome.HasField("failure"):
+            self.result.set_exception(failure_in(outcome))
+        else:
+            self.result.set_result(of_result(b"", outcome.result_json_string))
 
     def fail(self, error: NoVerdict) -> None:
         if not self.result.done():
@@ -69,6 +83,7 @@ class Submitter:
         self._waits = backoff(2)
         self._patiences = patiences()  # for the first frame of each stream
         self._dial_at = 0.0
+        self._refused_until = 0.0
         self._worked_at = 0.0  # when the last useful stream was lost
         self._last_error: NoVerdict | None = None
         self._moves = 0  # how many balancers were left because they stop
@@ -84,6 +99,21 @@ class Submitter:
         else:
             self.queue(call)
             self.flush()
+
+    def is_accepting(self) -> bool:
+        """Report whether a stream is open. If there is none, begin to open one for later calls."""
+        if self._current:
+            return self._current.capacity > 0
+        if not self._closed and time.monotonic() >= max(self._dial_at, self._refused_until):
+            self._timer = self._timer or self._loop.call_later(_TICK, self._tick)
+            self._dial()
+        return False
+
+    def calls(self) -> Iterator[Call]:
+        """Yield the calls that wait or are in flight."""
+        yield from self._waiting
+        for session in self._sessions:
+            yield from session.calls.values()
 
     def cancel(self, call: Call) -> None:
         for session in self._sessions:
@@ -160,6 +190,7 @@ class Submitter:
     def remove(self, session: Session, error: NoVerdict) -> None:
         """Forget a stream that has ended."""
         if session is self._current and _status.is_final(error, accepted=session.capacity > 0):
+            self._refused_until = time.monotonic() + _REFUSAL_PAUSE
             self._fail_waiting(error)
         self.retire(session, error)
         self._sessions.discard(session)
@@ -201,7 +232,9 @@ class Submitter:
             if connected:
                 if call.deadline <= now:
                     call.fail(_expired())
-            elif min(call.deadline, give_up(max(call.waiting_since, self._worked_at))) <= now:
+                continue
+            limit = min(call.deadline, give_up(max(call.waiting_since, self._worked_at)))
+            if limit <= now or call.is_method:  # a method's call waits as a plain one, if at all
                 call.fail(_status.no_connection(self.endpoint.address, self._last_error))
         self._waiting = deque(call for call in self._waiting if not call.result.done())
         self._timer = self._loop.call_later(_TICK, self._tick) if self._sessions else None
@@ -280,9 +313,8 @@ class Session:
             # The balancer's heartbeats begin only when the first task has arrived.
             if excess > len(next(iter(self.calls.values())).frame) / _SLOWEST_LINK:
                 stream.abort(f"the balancer has been silent for {stream.silence:.1f} s")
-        overdue = now - EXPIRY_GRACE
         for call in self.calls.values():
-            if call.deadline < overdue and not call.result.done():
+            if call.deadline + call.expiry_grace < now and not call.result.done():
                 call.fail(_status.unanswered())
                 owner.cancel(call)
 
@@ -340,13 +372,13 @@ class Session:
                 continue
             result = outcome.result
             if not result and outcome.HasField("error"):
-                self._refused(call, _status.from_message(outcome.error, outcome.task_id))
+                self._refused(call, outcome)
                 continue
             self.useful = True
-            if not result and outcome.HasField("failure"):
-                call.result.set_exception(failure_in(outcome))
-            else:
+            if result and not call.is_method:
                 call.result.set_result(of_result(result, outcome.result_json_string))
+            else:
+                call.answer(outcome)
 
     def _begin(self, limits: pb.ClientLimits) -> None:
         # At its limit the balancer stops reading, and would not see cancellations.
@@ -361,12 +393,13 @@ class Session:
         self._owner.channels.worked.add(_PATH)
         self._owner.opened(self)
 
-    def _refused(self, call: Call, error: NoVerdict) -> None:
+    def _refused(self, call: Call, outcome: pb.StreamOutcome) -> None:
+        error = _status.from_message(outcome.error, outcome.task_id)
         if _status.may_move(error, call.idempotent):
             self._owner.retire(self, error)
             self._owner.queue(call)
         else:
-            call.fail(error)
+            call.answer(outcome)
 
     def _end(self, error: NoVerdict) -> None:
         if not self.capacity and _PATH in self._owner.channels.worked:

@@ -48,6 +48,8 @@ def results(frame: bytes) -> Iterator[tuple[int, bytes]] | None:
         return None
     if columns.result_json_string:  # the columns don't say which result has that mark
         return None
+    if columns.HasField("status") or columns.HasField("metadata") or columns.needs_plain_call:
+        return None
     keys = columns.numbers[:]  # a slice is faster to iterate
     values = columns.results[:] or [b""] * len(keys)
     return zip(keys, values) if 0 < len(keys) == len(values) else None

@@ -8,11 +8,12 @@ from typing import Any, Callable, Iterable, NamedTuple, Sequence
 import grpc
 from google.protobuf import descriptor_pb2, descriptor_pool
 
+from .._transport.method_metadata import Metadatum
 from ..v1.worker_pb2 import Register
 from .context import Context
 from .failure import log_error
 from .handler import Handler, InThread, is_async
-from .servicer_context import AsyncContext, BaseContext, Metadatum, SyncContext, request_metadata
+from .servicer_context import AsyncContext, BaseContext, SyncContext, request_metadata
 
 log = logging.getLogger("reparto")
 

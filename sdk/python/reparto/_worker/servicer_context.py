@@ -2,13 +2,11 @@
 
 from __future__ import annotations
 
-import base64
 import contextlib
 import logging
 import re
 import threading
-from collections import Counter
-from typing import Any, Callable, Iterable, Iterator, Mapping, NamedTuple, NoReturn
+from typing import Any, Callable, Iterator, Mapping, NoReturn
 
 import grpc
 from google.protobuf.message import DecodeError
@@ -16,25 +14,27 @@ from google.protobuf.message import DecodeError
 from .. import _unfit
 from .._proto.status_pb2 import Status
 from .._text import clip
+from .._transport.method_metadata import (
+    DETAILS,
+    HEADER,
+    TRAILER,
+    Metadata,
+    Metadatum,
+    decode,
+    encode,
+    is_printable,
+)
 from .context import Context
 from .failure import StatusFailure
 
 log = logging.getLogger("reparto")
 
-Metadata = Iterable[tuple[str, str | bytes]]
-
 _MAX_BYTES = 16 << 10  # of the response's metadata, and of its status
-_DETAILS = "grpc-status-details-bin"
 # Names that the balancer removes from a call, but not from the metadata of Submit.
 _NOT_FORWARDED = re.compile(
     r"proxy-authorization|(proxy-)?connection|content-(type|length|encoding)|user-agent|te|host"
     r"|keep-alive|trailer|transfer-encoding|upgrade|(grpc|x-accel)-.*|reparto-(?!principal$).*"
 )
-
-
-class Metadatum(NamedTuple):
-    key: str
-    value: str | bytes
 
 
 class BaseContext:
@@ -138,13 +138,13 @@ class BaseContext:
 
     def _conclude(self) -> None:
         """Attach headers and trailers to the answer, and raise a status other than OK."""
-        entries = [*_encode("rpc:", self._headers or ()), *_encode("rpc-trailer:", self._trailers)]
+        entries = [*encode(HEADER, self._headers or ()), *encode(TRAILER, self._trailers)]
         _check_size("response metadata", sum(len(key) + len(value) for key, value in entries))
         self._ctx._result_metadata = dict(entries)
         if self._code and self._failed:
             status = Status()
             with contextlib.suppress(DecodeError, TypeError):
-                status = Status.FromString(dict(self._trailers).get(_DETAILS, b""))
+                status = Status.FromString(dict(self._trailers).get(DETAILS, b""))
             status.code, status.message = self._code.value[0], clip(self._details or "", 8192)
             _check_size("status", status.ByteSize())
             raise StatusFailure(status.message, status.SerializeToString())
@@ -209,30 +209,12 @@ grpc.aio.ServicerContext.register(AsyncContext)
 
 def request_metadata(entries: Mapping[str, str]) -> Iterator[Metadatum]:
     """Yield the gRPC metadata in that of a task. Omit invalid entries, which Submit can bring."""
-    for key in sorted(entries, key=lambda key: (key.partition("#")[0], len(key), key)):
-        value = entries[key]
-        if not (value.isascii() and value.isprintable()):
-            continue
-        if key in ("traceparent", "tracestate"):
-            yield Metadatum(key, value)
-        elif match := re.fullmatch(r"rpc:([a-z0-9_.-]+)(#\d+)?", key):
-            if _NOT_FORWARDED.fullmatch(match[1]):
-                continue
-            with contextlib.suppress(ValueError):
-                binary = match[1].endswith("-bin")
-                yield Metadatum(match[1], base64.b64decode(value + "==") if binary else value)
-
-
-def _encode(prefix: str, metadata: Metadata) -> Iterator[tuple[str, str]]:
-    """Yield entries of result_metadata. The balancer drops the names that it does not forward."""
-    counts: Counter[str] = Counter()
-    for name, value in metadata:
-        data = value.encode() if isinstance(value, str) else value
-        if name.endswith("-bin"):
-            data = base64.b64encode(data).rstrip(b"=")
-        if name != _DETAILS and name.isascii() and data.isascii():
-            counts[name] += 1
-            yield prefix + name + (f"#{counts[name]}" if counts[name] > 1 else ""), data.decode()
+    for entry in decode(HEADER, entries):
+        if not _NOT_FORWARDED.fullmatch(entry.key):
+            yield entry
+    for key in "traceparent", "tracestate":
+        if key in entries and is_printable(entries[key]):
+            yield Metadatum(key, entries[key])
 
 
 def _check_size(what: str, size: int) -> None:

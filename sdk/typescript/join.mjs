@@ -44,8 +44,9 @@ const layout = {
       });
     }
   },
-  resolveId(id) {
+  resolveId(id, importer) {
     if (id.startsWith(".") || isAbsolute(id)) return null;
+    if (importer === resolve("dist/connect.js")) return { id, external: true }; // see src/connect.ts
     const isVendored = VENDORED.some((name) => `${id}/`.startsWith(`${name}/`));
     return isVendored ? fileURLToPath(import.meta.resolve(id)) : { id, external: true };
   },

@@ -34,7 +34,7 @@ test.each([
   expect((await bundle(`{ ${name} }`)).includes(unused)).toBe(false);
 });
 
-test.each(["index", "node", "testing", "otel", "ai"])(
+test.each(["index", "node", "testing", "otel", "ai", "connect", "grpc-js"])(
   "%s exports what its source does, by the same names",
   async (entry) => {
     const namesIn = (module: Record<string, { name?: string }>) =>

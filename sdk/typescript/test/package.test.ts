@@ -29,7 +29,9 @@ test("npm pack holds the built code and nothing else, and that works with its de
     .filter((file) => file.endsWith(".ts"))
     .flatMap((file) => ["dist/%.d.ts", "dist/cjs/%.js"].map((form) => form.replace("%", file.slice(0, -3))));
   const packed = stdout.replaceAll("package/", "").trim().split("\n");
-  const cjsTypes = ["index", "node", "testing", "otel", "ai"].map((entry) => `dist/cjs/${entry}.d.ts`);
+  const cjsTypes = ["index", "node", "testing", "otel", "ai", "connect", "grpc-js"].map(
+    (entry) => `dist/cjs/${entry}.d.ts`,
+  );
   // The imports below show that the joined modules are complete.
   const isJoined = (file: string) => /^dist\/(?!cjs\/).*\.js$/.test(file);
   expect(packed.filter((file) => !isJoined(file)).sort()).toEqual(
@@ -52,13 +54,14 @@ test("npm pack holds the built code and nothing else, and that works with its de
   }
   for (const name of [...Object.keys(manifest.dependencies), "@types/node"]) link(name);
   const imports = (paths: string[]) => paths.map((path) => `import "@reparto/sdk${path.slice(1)}";`).join("");
+  const withPeers = ["./otel", "./grpc-js"];
   writeFileSync(
     `${cwd}/main.mjs`,
-    imports(Object.keys(manifest.exports).filter((path) => path !== "./otel")),
+    imports(Object.keys(manifest.exports).filter((path) => !withPeers.includes(path))),
   );
   await run(process.execPath, ["main.mjs"], { cwd });
   Object.keys(manifest.peerDependencies).forEach(link);
-  writeFileSync(`${cwd}/main.mjs`, imports(["./otel"]));
+  writeFileSync(`${cwd}/main.mjs`, imports(withPeers));
   await run(process.execPath, ["main.mjs"], { cwd });
 
   // Each TypeScript block of the README and the reference compiles against the packed types.

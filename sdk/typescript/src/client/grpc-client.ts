@@ -9,6 +9,22 @@ import { Submitter } from "./submitter.js";
 import { Channel } from "../grpc/channel.js";
 import { type Endpoint } from "../grpc/connection.js";
 
+/** What the stubs of gRPC services need of a client. */
+export interface GrpcParts {
+  endpoint: Endpoint;
+  submitter: Submitter;
+  closed: AbortSignal;
+}
+
+const parts = new WeakMap<Client, GrpcParts>();
+
+export function partsOf(client: Client): GrpcParts {
+  Client.callerOf(client); // throws for anything but a client
+  const found = parts.get(client);
+  if (found) return found;
+  throw new TypeError('invalid client: stubs need a real one from "@reparto/sdk/node", for the gRPC port');
+}
+
 /** Returns a client for the gRPC port. It connects with the first call. */
 export function grpcClient(endpoint: Endpoint, options: CommonClientOptions): Client {
   const channel = new Channel(endpoint);
@@ -17,9 +33,12 @@ export function grpcClient(endpoint: Endpoint, options: CommonClientOptions): Cl
   channel.onChange = () => caller.release.forget();
   caller.onRefused = () => channel.leave();
   onAbort(caller.closed, () => channel.close());
-  return new Client({
+  const submitter = new Submitter(endpoint, channel.addresses, caller);
+  const client = new Client({
     caller,
     blobs: new Blobs(transport, () => createHash("sha256"), options),
-    stream: new Submitter(endpoint, channel.addresses, caller),
+    stream: submitter,
   });
+  parts.set(client, { endpoint, submitter, closed: caller.closed });
+  return client;
 }

@@ -44,6 +44,8 @@ export interface Call {
   parse: ((value: unknown) => unknown) | undefined;
   resolve(result: Result): void;
   reject(error: unknown): void;
+  /** Set if the task is a `methodCall`. It gets each outcome, in place of `resolve` and `reject`. */
+  answer?(outcome: StreamOutcome): void;
 }
 
 export interface StreamOwner {

@@ -24,6 +24,13 @@ import { expired, SubmitStream, type Call, type StreamOwner } from "./submit-str
 const SWEEP_MS = 250;
 /** How many sweeps the balancer gets to report that a task has expired. */
 const GRACE_SWEEPS = 4;
+/** How long `isAccepting` asks for no stream after one has ended. */
+const REST_MS = 1000;
+/**
+ * The same after a final refusal. For example, a client has no right to a stream if each call brings its own token,
+ * and the balancer logs every refusal.
+ */
+const REFUSAL_REST_MS = 60_000;
 
 /** Keeps a stream open while there are tasks, and decides what happens to them when it breaks. */
 export class Submitter implements StreamOwner {
@@ -39,6 +46,7 @@ export class Submitter implements StreamOwner {
   #failures = 0;
   #lastError = new Error("it does not answer");
   #onlineAt = 0;
+  #restUntil = 0;
   #unsettled = 0;
   /** Also keeps the process alive while calls are unsettled. */
   #sweeper?: NodeJS.Timeout;
@@ -75,10 +83,22 @@ export class Submitter implements StreamOwner {
         reject,
       };
       if (signal) call.unsubscribe = onAbort(signal, (reason) => this.fail(call, reason));
-      if (deadline < Infinity) this.#timed.add(call);
-      if (this.#unsettled++ === 0) (this.#sweeper ??= setInterval(() => this.#sweep(), SWEEP_MS)).ref();
-      this.#enqueue(call);
+      this.add(call);
     });
+  }
+
+  add(call: Call): void {
+    if (call.deadline < Infinity) this.#timed.add(call);
+    if (this.#unsettled++ === 0) (this.#sweeper ??= setInterval(() => this.#sweep(), SWEEP_MS)).ref();
+    this.#enqueue(call);
+  }
+
+  /** Reports whether a stream is open. If there is none, it begins to open one for later calls. */
+  isAccepting(): boolean {
+    if (this.caller.closed.aborted) return false;
+    if (this.#current) return this.#current.openedAt !== undefined;
+    if (!this.#pausing && performance.now() >= this.#restUntil) void this.#open();
+    return false;
   }
 
   /** Rejects a call, and cancels its task if that is in flight. */
@@ -108,6 +128,7 @@ export class Submitter implements StreamOwner {
   }
 
   onOutcome(stream: SubmitStream, call: Call, outcome: StreamOutcome): void {
+    if (call.answer) return this.#onAnswer(stream, call, outcome);
     if (outcome.error) return this.#onRefusal(stream, call, fromFrame(outcome.error, outcome.taskId));
     if (outcome.failure) return this.fail(call, new TaskFailed(outcome.failure, outcome.taskId));
     this.#settle(call);
@@ -125,7 +146,9 @@ export class Submitter implements StreamOwner {
       this.#onlineAt = performance.now();
     }
     // An open stream may end because its token has expired: only a refused one is final.
-    if (!openedAt && isFinal(why)) {
+    const isRefused = !openedAt && isFinal(why);
+    this.#restUntil = performance.now() + (isRefused ? REFUSAL_REST_MS : REST_MS);
+    if (isRefused) {
       for (const call of this.waiting.clear()) this.fail(call, fromCall(why, call.task.taskId));
     }
     if (this.#unsettled === 0) return;
@@ -136,6 +159,12 @@ export class Submitter implements StreamOwner {
       const wanted = this.waiting.peek() || [...this.#streams].some(({ stalled }) => stalled);
       if (this.#unsettled > 0 && wanted) void this.#open();
     });
+  }
+
+  #onAnswer(stream: SubmitStream, call: Call, outcome: StreamOutcome): void {
+    this.#settle(call);
+    call.answer!(outcome);
+    if (outcome.error?.reason === "DRAINING") stream.retire(fromFrame(outcome.error, ""));
   }
 
   #onRefusal(stream: SubmitStream, call: Call, error: NoVerdict): void {
@@ -189,7 +218,8 @@ export class Submitter implements StreamOwner {
       if (call.settled) continue;
       const { taskId } = call.task;
       const since = Math.max((call.offlineSince ??= now), this.#onlineAt);
-      if (now - since < this.caller.connectTimeout(since)) this.waiting.push(call);
+      const mayWait = !call.answer; // the call of a method waits as a plain one, if at all
+      if (mayWait && now - since < this.caller.connectTimeout(since)) this.waiting.push(call);
       else if (call.mayHaveRun) this.fail(call, fateUnknown(this.#lastError, taskId));
       else this.fail(call, this.caller.unreachable(this.#lastError, taskId));
     }

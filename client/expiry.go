@@ -80,6 +80,8 @@ func (st *streams) expire() time.Time {
 // caller holds mu.
 func (st *streams) expiry(k *call) time.Time {
 	switch {
+	case !k.sent && !st.accepting && k.method != nil: // Conn makes a plain call instead of waiting
+		return k.since
 	case !k.sent && !st.accepting:
 		return st.connectDeadline(k)
 	case k.deadline.IsZero():

@@ -9,6 +9,7 @@ import (
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/credentials/insecure"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/status"
@@ -83,9 +84,13 @@ func TestQuota_TasksPerSecond_RefusesBeyondTheBurst(t *testing.T) {
 func TestQuota_StreamOverItsLimits_IsReadSlowly(t *testing.T) {
 	d, as := apitest.Principals(t, map[string]string{
 		"rate": `submit: ["*"], limits: {tasks_per_second: 0.001, burst: 1}`, "tasks": `submit: ["*"], limits: {tasks_in_flight: 1}`,
+		"calls": `submit: ["*"], limits: {tasks_per_second: 0.001, burst: 1}`, "worker": `work: ["*"]`,
 	})
 	h := serve(t, dispatch.Options{}, api.Options{Directory: d})
-	for _, name := range []string{"rate", "tasks"} {
+	h.ctx = as(h.ctx, "worker")
+	h.worker("w", 1, "/s/M")
+	h.ctx = metadata.NewOutgoingContext(h.ctx, nil)
+	for name, function := range map[string]string{"rate": "f", "tasks": "f", "calls": "/s/M"} {
 		stream, err := h.tasks.SubmitStream(as(h.ctx, name))
 		if err == nil {
 			_, err = stream.Recv()
@@ -98,7 +103,8 @@ func TestQuota_StreamOverItsLimits_IsReadSlowly(t *testing.T) {
 			if n == 1 {
 				refused = time.Now()
 			}
-			_ = stream.Send(&pb.SubmitStreamRequest{Tasks: []*pb.StreamTask{{Number: uint64(n), Function: "f"}}})
+			sent := &pb.StreamTask{Number: uint64(n), Function: function, MethodCall: name == "calls"}
+			_ = stream.Send(&pb.SubmitStreamRequest{Tasks: []*pb.StreamTask{sent}})
 			if n == 0 {
 				continue // the first task is accepted and waits for a worker
 			}

@@ -39,8 +39,13 @@ func TestCalls_UnaryCalls_AreCountedByCode(t *testing.T) {
 			t.Errorf("the call returned %v, want %v", got, err)
 		}
 	}
+	for _, other := range []string{"/s/Other", "/other/M"} {
+		succeed := func(context.Context, any) (any, error) { return struct{}{}, nil }
+		_, _ = unary[0](t.Context(), nil, &grpc.UnaryServerInfo{FullMethod: other}, succeed)
+	}
 	const labels = `grpc_method="M",grpc_service="s",grpc_type="unary"}`
 	wantSamples(t, m,
+		`grpc_server_started_total{grpc_method="Other",grpc_service="s",grpc_type="unary"} 1`,
 		`grpc_server_started_total{`+labels+` 5`,
 		`grpc_server_handled_total{grpc_code="OK",`+labels+` 2`,
 		`grpc_server_handled_total{grpc_code="NotFound",`+labels+` 1`,

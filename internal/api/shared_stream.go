@@ -108,7 +108,7 @@ func (s *SharedStream) metadataOf(ofCall metadata.MD) (_ metadata.MD, isSame boo
 func fillMethodCall(to *pb.StreamOutcome, a *Answer) {
 	err := a.Err
 	if err == nil {
-		to.Metadata = a.Outcome.Metadata
+		to.Metadata = method.OfResponse(a.Outcome.Metadata)
 		if a.Outcome.Failure == nil {
 			to.Result = a.Outcome.Result
 			return

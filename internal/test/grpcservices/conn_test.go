@@ -314,17 +314,35 @@ var connCases = map[string]func(*balancer){
 	},
 	"options of a task are refused on the wire": func(b *balancer) {
 		b.serve(echo)
-		stream, err := pb.NewTaskServiceClient(b.conn).SubmitStream(b.ctx)
+		outcome := b.sendOnStream(&pb.StreamTask{Function: do, MethodCall: true, MaxAttempts: 3})
+		b.want(reply{text: outcome().GetError().GetReason()}, "TASKS")
+	},
+	"a worker's metadata is filtered on the wire": func(b *balancer) {
+		b.withdraw()
+		outcome := b.sendOnStream(&pb.StreamTask{Function: do, MethodCall: true})
+		w, err := pb.NewWorkerServiceClient(b.conn).Work(b.ctx)
 		b.wantError(err, codes.OK, "")
-		call := &pb.StreamTask{Function: do, MethodCall: true, MaxAttempts: 3}
-		b.wantError(stream.Send(&pb.SubmitStreamRequest{Tasks: []*pb.StreamTask{call}}), codes.OK, "")
+		b.wantError(w.Send(&pb.WorkRequest{Register: &pb.Register{Slots: 1, Functions: []string{do}}}), codes.OK, "")
+		b.answer(w, &pb.TaskResult{ResultMetadata: map[string]string{
+			"rpc:a": "1", "rpc-trailer:b": "2", "rpc-trailer:grpc-status": "0", "rpc:A B": "3", "other": "4",
+		}})
+		b.want(reply{text: fmt.Sprint(outcome().GetMetadata())}, "map[rpc-trailer:b:2 rpc:a:1]")
+	},
+}
+
+// sendOnStream sends a task on a new SubmitStream, and returns a function that waits for its outcome.
+func (b *balancer) sendOnStream(task *pb.StreamTask) (outcome func() *pb.StreamOutcome) {
+	stream, err := pb.NewTaskServiceClient(b.conn).SubmitStream(b.ctx)
+	b.wantError(err, codes.OK, "")
+	b.wantError(stream.Send(&pb.SubmitStreamRequest{Tasks: []*pb.StreamTask{task}}), codes.OK, "")
+	return func() *pb.StreamOutcome {
 		var frame *pb.SubmitStreamResponse
 		for len(frame.GetOutcomes()) == 0 {
 			frame, err = stream.Recv()
 			b.wantError(err, codes.OK, "")
 		}
-		b.want(reply{text: frame.Outcomes[0].GetError().GetReason()}, "TASKS")
-	},
+		return frame.Outcomes[0]
+	}
 }
 
 func TestConn_ResponseOfGRPCsLargestSize_KeepsTheStream(t *testing.T) {

@@ -15,6 +15,12 @@ func EncodeCall(md map[string][]string) map[string]string {
 // DecodeCall reverses EncodeCall. m may come from any peer. The result is nil if m is empty.
 func DecodeCall(m map[string]string) map[string][]string { return decode(m, Header, reachesBalancer) }
 
+// OfResponse returns those headers and trailers in a worker's metadata that reach the caller of a plain call.
+func OfResponse(m map[string]string) map[string]string {
+	headers := Encode(nil, Header, Decode(m, Header))
+	return Encode(headers, Trailer, Decode(m, Trailer))
+}
+
 // IsLegal reports whether gRPC would send this metadata. EncodeCall omits the names and values that it would refuse.
 func IsLegal(md map[string][]string) bool {
 	for name, values := range md {

@@ -81,6 +81,7 @@ func newTown(t *testing.T, set func(*server.Options)) *town {
 	}
 	o.Dispatch.SendLimit = limit
 	set(&o)
+	o.BypassScheduler = true // as in the command
 	s, err := server.Listen(o)
 	if err != nil {
 		t.Fatal(err)

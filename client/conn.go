@@ -26,7 +26,7 @@ import (
 // Its unary calls share the stream of Submit, so many concurrent calls cost less than on a plain connection. Each is
 // the same call as a plain one: it has the same statuses, metadata, deadline and principal, and it starts at most once,
 // also if the connection breaks. Streaming methods use the plain connection. So does any unary call that would not be
-// the same on the stream, or that finds no stream open, such as the first.
+// the same on the stream, that has a request of 256 KiB or more, or that finds no stream open, such as the first.
 //
 // A unary call accepts the options grpc.Header, Trailer, WaitForReady, OnFinish, MaxCallSendMsgSize and
 // MaxCallRecvMsgSize. With any other option it returns INVALID_ARGUMENT, and sends nothing.
@@ -94,7 +94,7 @@ func (s stubConn) tryStream(ctx context.Context, name string, request any, maxSe
 	t := Task{Function: name, Metadata: method.EncodeCall(md)}
 	_, isOfWorker := method.Service(name)
 	isValid := isOfWorker && method.IsLegal(md) && len(t.Metadata) <= maxStreamedMetadata
-	if !isValid || ctx.Err() != nil || !s.hasStream() {
+	if !isValid || isLarge(request) || ctx.Err() != nil || !s.hasStream() {
 		return call, nil, nil
 	}
 	encoded, err := encoding.GetCodecV2(protocodec.Name).Marshal(request)
@@ -110,6 +110,15 @@ func (s stubConn) tryStream(ctx context.Context, name string, request any, maxSe
 	k.task, k.deadline, k.method = t, t.begin(ctx), call
 	out, err := s.client.submit(ctx, k)
 	return call, out.Result, err
+}
+
+// largeRequest is the size in bytes from which a call is a plain one. On the stream, such a request would be copied once
+// more, and would delay the small ones behind it.
+const largeRequest = 256 << 10
+
+func isLarge(request any) bool {
+	message, isMessage := request.(proto.Message)
+	return isMessage && proto.Size(message) >= largeRequest
 }
 
 func (s stubConn) hasStream() bool {

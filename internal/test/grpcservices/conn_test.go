@@ -345,6 +345,20 @@ func (b *balancer) sendOnStream(task *pb.StreamTask) (outcome func() *pb.StreamO
 	}
 }
 
+func TestConn_LargeRequest_IsAPlainCall(t *testing.T) {
+	b := startOpen(t, server.Options{})
+	b.serve(echo)
+	s := b.openSDK(nil)
+	ctx := b.use(s)
+	for plainCalls, size := range []int{255 << 10, 256 << 10} {
+		request := strings.Repeat("x", size)
+		b.want(b.call(ctx, do, request), request)
+		if n := int(s.plain.Load()); n != plainCalls {
+			t.Errorf("%d plain calls after %d bytes, want %d", n, size, plainCalls)
+		}
+	}
+}
+
 func TestConn_ResponseOfGRPCsLargestSize_KeepsTheStream(t *testing.T) {
 	b := startOpen(t, server.Options{})
 	largest := strings.Repeat("x", 4<<20-5)

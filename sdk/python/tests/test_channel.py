@@ -231,6 +231,17 @@ async def test_broken_connection_repeats_no_call(balancer, proxy, service, conne
     assert (service.hanging, plain_calls) == (1, [])
 
 
+async def test_stopping_balancer_refuses_without_a_wait_for_the_next(balancer, service, connect):
+    do = (await connect()).channel().unary_unary(DO)
+    running = do(b"hang")  # it keeps the balancer in its drain
+    await until(lambda: service.hanging)
+    balancer.process.terminate()
+    code = StatusCode.OK
+    while code == StatusCode.OK:
+        code = await do(b"", timeout=30).code()  # a task would wait for a minute
+    assert code == StatusCode.UNAVAILABLE and running.cancel()
+
+
 async def test_call_that_waits_for_a_lost_stream_starts_once(service, connect, plain_calls):
     client = await connect()
     submitter = client._connection.submitter

@@ -139,7 +139,8 @@ async function start() {
     shop: { submit: ["*"] },
     other: { submit: ["sum"] },
   };
-  const { grpc: url } = await balancer(authFile(rights), `--max-payload=${MAX_PAYLOAD}`);
+  const running = await balancer(authFile(rights), `--max-payload=${MAX_PAYLOAD}`);
+  const url = running.grpc;
   const worker = await probeWorker(url, "root");
   const counts = { plain: 0, streams: 0 };
   const count = (message: unknown) => {
@@ -155,7 +156,7 @@ async function start() {
     await expect(sdk.submit("no such function", "")).rejects.toThrow();
     return sdk;
   }
-  return { url, worker, counts, open };
+  return { url, running, worker, counts, open };
 }
 
 const cases: Record<string, Options & { text?: string; token?: string; isPlain?: true }> = {
@@ -271,6 +272,19 @@ describe.each(libraries)("$name", ({ shared, plain }) => {
     await expect.poll(() => worker.cancelled).toBe(1);
     await sdk.submit("/test.A/Do", ""); // a repeat would be before this on the next stream
     expect([worker.hanging, counts.plain]).toEqual([1, 0]);
+  });
+
+  test("a stopping balancer refuses without a wait for the next", async () => {
+    const { running, worker, open } = await start();
+    const call = shared(await open());
+    const leave = new AbortController();
+    const end = call("hang", { signal: leave.signal }); // it keeps the balancer in its drain
+    await expect.poll(() => worker.hanging).toBe(1);
+    void running.stop("SIGTERM");
+    let code = 0;
+    while (code === 0) ({ code } = await call("", { timeoutMs: 30_000 })); // a task would wait for longer
+    leave.abort();
+    expect([code, (await end).code]).toEqual([Code.Unavailable, Code.Canceled]);
   });
 
   test("closing the client cancels its calls, and later ones", async () => {

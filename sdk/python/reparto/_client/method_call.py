@@ -6,7 +6,7 @@ import asyncio
 import math
 import time
 from collections.abc import Callable, Coroutine, Generator
-from typing import TYPE_CHECKING, Any
+from typing import Any, Protocol
 
 import grpc
 
@@ -14,10 +14,9 @@ from .._errors import Code, NoVerdict, TaskFateUnknown
 from .._proto.status_pb2 import Status
 from .._transport.method_metadata import DETAILS, HEADER, TRAILER, decode
 from ..v1 import task_pb2 as pb
-from .submit import Call
+from .submit import Call, Submitter
 
-if TYPE_CHECKING:
-    from .stub_channel import UnaryMethod
+Convert = Callable[[Any], Any] | None
 
 _CODES = {code.value[0]: code for code in grpc.StatusCode}
 
@@ -45,6 +44,20 @@ def _error_of(outcome: pb.StreamOutcome) -> grpc.aio.AioRpcError:
     return grpc.aio.AioRpcError(code, headers, trailers, status.message, "")
 
 
+class Method(Protocol):
+    """What a call needs of the stub's method that has begun it."""
+
+    submitter: Submitter
+    deserialize: Convert
+
+    @property
+    def channel(self) -> grpc.aio.Channel:
+        ...
+
+    def call_instead(self, payload: bytes, timeout: float | None, options: dict[str, Any]) -> Any:
+        """Begin a plain call in place of one that the stream has not started."""
+
+
 class MethodCall(Call):
     """The grpc.aio.UnaryUnaryCall that a stub returns.
 
@@ -54,7 +67,7 @@ class MethodCall(Call):
 
     is_method = True
     expiry_grace = 0.0
-    method: UnaryMethod
+    method: Method
     #: The metadata and wait_for_ready, in case of a plain call.
     options: dict[str, Any]
     _outcome = pb.StreamOutcome()  # the submitter sets only `result` if there is nothing else

@@ -16,11 +16,10 @@ from .._time import milliseconds
 from .._transport import forks as _forks
 from .._transport.method_metadata import HEADER, Metadata, encode, is_ordinary
 from ..v1 import task_pb2 as pb
-from .method_call import MethodCall
+from .method_call import Convert, MethodCall
 from .plain_calls import PlainCalls, closed
 from .submit import Submitter
 
-Convert = Callable[[Any], Any] | None
 #: Returns one of a channel's methods, such as the result of its `unary_unary`.
 MethodOn = Callable[[grpc.aio.Channel], Any]
 
@@ -143,7 +142,6 @@ class UnaryMethod:
         return call
 
     def call_instead(self, payload: bytes, timeout: float | None, options: dict[str, Any]) -> Any:
-        """Begin a plain call in place of one that the stream has not started."""
         return self._call_plain(None, payload, timeout=timeout, **options)
 
     def _may_share(self, timeout: float | None, entries: tuple[Any, ...]) -> bool:

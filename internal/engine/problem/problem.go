@@ -10,7 +10,7 @@
 //	facts[0].Describe()
 //	b.Set(problem.Backlog) // it has ended
 //
-// A new kind needs a row in table.go, a detector, and a translation in the console.
+// A new kind needs a row in the table_*.go of its subject, a detector, and a translation in the console.
 package problem
 
 import (

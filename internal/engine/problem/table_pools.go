@@ -1,0 +1,94 @@
+package problem
+
+import "time"
+
+// The kinds of poolRows.
+const (
+	Overloaded      Kind = "overloaded"
+	TooManySlots    Kind = "too_many_slots"
+	MaxWait         Kind = "max_wait"
+	FunctionFailing Kind = "function_failing"
+	WorkerFailing   Kind = "worker_failing"
+	Unserved        Kind = "unserved"
+	Timeouts        Kind = "timeouts"
+	Refusing        Kind = "refusing"
+	Denied          Kind = "denied"
+)
+
+// commonCauses names what can fail tasks at a healthy worker.
+const commonCauses = "{{if .timed_out}}what the handler waits for, the timeout, and whether workers have too many slots" +
+	"{{else}}the handler, the services that it uses, and the payloads{{end}}"
+
+// poolRows declares the problems by which a function loses calls.
+var poolRows = []Row{
+	{
+		Kind: Overloaded, Area: PoolsArea, Severity: Severe,
+		Message: "function is overloaded: its calls start too late for their callers",
+		Text: "{{.function}} is overloaded: its calls wait about {{.waited}}, and start too late for their callers" +
+			"{{if .hung_up}}, who hang up before their timeout{{end}}",
+		Remedy: "{{if .hung_up}}let callers send their timeout instead of only hanging up; {{end}}" +
+			"add workers, or end the calls that would start too late",
+		Limits: []string{"max-wait"},
+	},
+	{
+		Kind: TooManySlots, Area: PoolsArea, Severity: Severe,
+		Message: "function is overloaded: its calls wait inside workers that have too many slots",
+		Text: "{{.function}} is overloaded: its calls wait inside workers that have too many slots. {{.worker_id}} has " +
+			"{{.slots}}; a call takes {{.took_alone}} at an idle worker, and now {{.took_lately}}",
+		Remedy: "set each worker's slots to what it really runs at once. By their run times, all together run about " +
+			"{{.max_running}}, so until then keep the other calls at the balancer",
+		Limits: []string{"max-running", "balance", "max-wait"},
+	},
+	{
+		Kind: MaxWait, Area: PoolsArea, Severity: Severe,
+		Message: "calls have reached their function's max-wait, and were ended unstarted",
+		Text:    "{{.function}}: calls reach the max-wait of {{.max_wait}}, and end unstarted",
+		Remedy:  "if this lasts, add workers, or raise the limit that the calls wait for; also look for long tasks that hold the slots",
+	},
+	{
+		Kind: FunctionFailing, Area: PoolsArea, Severity: Severe, LogAfter: 5 * time.Second, // or a worker is blamed
+		Message: "function is failing: five tasks in a row ended with errors or timeouts",
+		Text:    "{{.function}} is failing: five tasks in a row have failed, and no worker has succeeded since",
+		Remedy:  "check " + commonCauses,
+	},
+	{
+		Kind: WorkerFailing, Area: PoolsArea, Severity: Severe, Subject: "worker_id",
+		Message: "worker is failing: five errors or timeouts in a row", Recovered: "worker has recovered",
+		Text:    "{{.subject}} is failing: five or more tasks of {{.function}} in a row, while other workers succeed",
+		Remedy:  "see its log; if it is healthy, check " + commonCauses + ". Otherwise repair or drain it",
+		Command: ofSubject("drain"),
+	},
+	{
+		Kind: Unserved, Area: PoolsArea, Severity: Severe,
+		Message: "{{if .paused}}the function is paused{{else}}no worker offers the function{{end}}, so its calls are lost",
+		Text:    "{{if .paused}}{{.function}} is paused{{else}}" + noWorker + "{{end}}, so its calls are lost",
+		Remedy: "{{if .paused}}resume it{{else}}" + bringWorker +
+			"start a worker that offers it, or see why its workers have left{{end}}{{end}}",
+		Command: func(f *Fact) []string {
+			if f.Detail("paused") == true {
+				return ofFunction("resume")(f)
+			}
+			return nil
+		},
+	},
+	{
+		Kind: Timeouts, Area: PoolsArea, Severity: Severe, LogAfter: time.Minute, // by then a cause may have shown
+		Message: "over a fifth of the function's calls time out",
+		Text:    "{{.function}}: over a fifth of its calls time out",
+		Remedy:  "look for slow or stuck workers; if there are none, add workers, or give the calls a longer timeout",
+	},
+	{
+		Kind: Refusing, Area: PoolsArea, Severity: Severe, Delay: 15 * time.Second, // a single burst is over by then
+		Message: "a limit refuses most calls of the function",
+		Text:    "{{.function}}: a limit has refused {{.refused}} of its {{.calls}} calls in the last minute",
+		Remedy:  "send fewer calls, add workers, or raise the limit that the error names. To see the function's limits",
+		Command: ofFunction("functions limits"),
+	},
+	{
+		Kind: Denied, Area: PoolsArea, Severity: Severe, Delay: 5 * time.Second,
+		Message: "the HTTP servers of the function deny every request",
+		Text:    "{{.function}}: its servers have denied the last {{.count}} requests, the latest with status {{.status}}",
+		Remedy: "check the key that the servers expect. They never get a caller's token for the balancer, " +
+			"so give their own key to their workers, with --forward-token-file",
+	},
+}

@@ -7,7 +7,11 @@ import (
 	"strings"
 	"testing"
 
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials/insecure"
+
 	"reparto/client"
+	pb "reparto/gen/reparto/v1"
 	"reparto/internal/test/testkit"
 )
 
@@ -23,13 +27,24 @@ func TestDemo_WholeRun_BeginsWithTurnsAndWarnsOnlyOfLaterFailures(t *testing.T) 
 		t.Error("the demo does not begin with calls that go to the workers in turn")
 	}
 
-	c, err := client.Dial(demo.WaitLine(`(\S+) for gRPC`)[1])
+	address := demo.WaitLine(`(\S+) for gRPC`)[1]
+	c, err := client.Dial(address)
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = c.Close() })
 	ctx, cancel := context.WithTimeout(t.Context(), testkit.Patience)
 	defer cancel()
+	conn, err := grpc.NewClient(address, grpc.WithTransportCredentials(insecure.NewCredentials()))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = conn.Close() })
+	listed, err := pb.NewAdminServiceClient(conn).ListProblems(ctx, &pb.ListProblemsRequest{})
+	if err != nil || len(listed.GetProblems()) > 0 {
+		t.Errorf("the demo begins with the problems %v, %v", listed.GetProblems(), err)
+	}
+
 	if _, err := c.Enqueue(ctx, client.DurableTask{Function: "sleep", Payload: []byte("no duration")}); err != nil {
 		t.Fatal(err)
 	}

@@ -75,9 +75,16 @@ func play(ctx context.Context, s *server.Server, out io.Writer) error {
 	return report(out, results)
 }
 
-// byGRPC enqueues the task, so that the console lists it.
+// byGRPC enqueues the task, so that the console lists it. A sample that must fail is a call instead, since the console
+// would report a failed job as a problem.
 func (p *played) byGRPC(ctx context.Context, c *client.Client) {
-	o, err := c.Run(ctx, client.DurableTask{Function: p.function, Payload: []byte(p.payload)})
+	var o client.Outcome
+	var err error
+	if p.fails {
+		o, err = c.Submit(ctx, client.Task{Function: p.function, Payload: []byte(p.payload)})
+	} else {
+		o, err = c.Run(ctx, client.DurableTask{Function: p.function, Payload: []byte(p.payload)})
+	}
 	p.got, p.worker = string(o.Result), o.WorkerID
 	if failed, ok := errors.AsType[*client.TaskError](err); ok && p.fails {
 		p.got, p.worker, err = failed.Message, failed.WorkerID, nil

@@ -38,7 +38,7 @@ func textWorker(ctx context.Context, address, id string) error {
 		case fields[0] == "ASSIGN_TASK" && len(fields) == 3:
 			result, err := functions.Sum(ctx, worker.Task{ID: fields[1], Payload: []byte(fields[2])})
 			if err != nil {
-				result = []byte("ERROR: " + err.Error())
+				result = []byte("ERROR: INVALID_PAYLOAD: " + err.Error())
 			}
 			if _, err := fmt.Fprintf(conn, "TASK_RESULT|%s|%s\n", fields[1], result); err != nil {
 				return fmt.Errorf("text worker %s: %w", id, err)

@@ -39,6 +39,32 @@ func TestWorker_NoExec_OffersBuiltInFunctions(t *testing.T) {
 	}
 }
 
+func TestWorker_OneOfFourCallersSendsBadInput_NoWorkerIsFailing(t *testing.T) {
+	b := startBalancer(t, "127.0.0.1:0")
+	const workers = 4 // so that the bad caller always meets the same one
+	for range workers {
+		start(t, "-b", b.address, "--builtin", "--exec", "check=grep -qx good || exit 65")
+	}
+	testkit.Eventually(t, "all are there", func() bool { return len(b.workers(t)) == workers })
+	for function, good := range map[string]string{"sum": "7,8", "sleep": "0s", "check": "good"} {
+		for n := range 6 * workers {
+			payload, want := good, ""
+			if n%workers == 0 {
+				payload, want = "7,eight", "INVALID_PAYLOAD"
+			}
+			resp, err := b.tasks.Submit(t.Context(), &pb.SubmitRequest{Function: function, Payload: []byte(payload)})
+			if f := resp.GetFailure(); err != nil || f.GetReason() != want || f.GetRetry() {
+				t.Fatalf("%s of %s: got %v, %v; want the reason %q", function, payload, resp, err, want)
+			}
+		}
+	}
+	for _, w := range b.workers(t) {
+		if failing := w.GetFailingFunctions(); len(failing) > 0 {
+			t.Errorf("%s is failing for %v", w.GetWorkerId(), failing)
+		}
+	}
+}
+
 func TestWorker_WithoutID_GetsOne(t *testing.T) {
 	b := startBalancer(t, "127.0.0.1:0")
 	start(t, "-b", b.address)

@@ -59,6 +59,8 @@ type Answer struct {
 const (
 	// ReasonTextWorker means that a text worker reported the failure.
 	ReasonTextWorker = string(reason.TextWorkerError)
+	// reasonInvalidPayload means that the payload is at fault, and not the text worker.
+	reasonInvalidPayload = string(reason.InvalidPayload)
 	// ReasonTooLarge means that the text worker or text client could not read the whole
 	// message.
 	ReasonTooLarge = string(reason.PayloadTooLargeForText)

@@ -103,3 +103,13 @@ func failure(data string) (message string, failed bool) {
 	}
 	return strings.CutPrefix(data, errorPrefix)
 }
+
+// failedAnswer converts the message of a text worker's failure. A message that begins with "INVALID_PAYLOAD:" blames
+// the payload, so the failure does not count against the worker.
+func failedAnswer(message string) Answer {
+	rest, blamesPayload := strings.CutPrefix(message, reasonInvalidPayload+":")
+	if blamesPayload {
+		return Answer{Reason: reasonInvalidPayload, Err: errors.New(strings.TrimLeft(rest, " "))}
+	}
+	return Answer{Reason: ReasonTextWorker, Err: errors.New(message)}
+}

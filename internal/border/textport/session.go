@@ -130,7 +130,7 @@ func (s *workerSession) read() error {
 func (s *workerSession) assign(ctx context.Context, t worker.Task, answer func(Answer)) {
 	payload, err := oneLine(t.Payload)
 	if err != nil {
-		answer(Answer{Reason: ReasonTextWorker, Err: fmt.Errorf("the payload %w and can't be sent to a text worker as one line", err)})
+		answer(Answer{Reason: reasonInvalidPayload, Err: fmt.Errorf("the payload %w and can't be sent to a text worker as one line", err)})
 		return
 	}
 	line, id := s.assignment(t, payload)
@@ -202,7 +202,7 @@ func (s *workerSession) take(m message) {
 		}
 	}
 	if message, failed := failure(string(m.data)); failed {
-		s.finish(k, Answer{Reason: ReasonTextWorker, Err: errors.New(message)})
+		s.finish(k, failedAnswer(message))
 		return
 	}
 	s.finish(k, Answer{Result: bytes.Clone(m.data)})

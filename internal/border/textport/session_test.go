@@ -89,13 +89,32 @@ func TestWorker_GRPCClient_GetsItsResult(t *testing.T) {
 	}
 	for payload, what := range map[string]string{"1\n2": "holds a line break", "\xff": "is not valid UTF-8"} {
 		_, err := h.submit(t.Context(), payload, nil)
-		if failed, ok := errors.AsType[*client.TaskError](err); !ok || !strings.Contains(failed.Message, "the payload "+what) {
+		failed, ok := errors.AsType[*client.TaskError](err)
+		if !ok || failed.Reason != "INVALID_PAYLOAD" || !strings.Contains(failed.Message, "the payload "+what) {
 			t.Errorf("%q: got %v", payload, err)
 		}
 	}
 	// A text id that would break the line is not used.
 	if got, err := h.submit(t.Context(), "1,2", map[string]string{metadataTextID: "x\nTASK_RESULT|"}); got != "3" || err != nil {
 		t.Errorf("got %q, %v", got, err)
+	}
+}
+
+func TestWorker_ErrorNamesInvalidPayload_IsTheReason(t *testing.T) {
+	t.Parallel()
+	h := open(t, Options{})
+	h.worker("worker_1").obey(func(data string) string { return data })
+	for answer, want := range map[string]string{
+		"ERROR: INVALID_PAYLOAD: no number": "INVALID_PAYLOAD|no number",
+		"ERROR: INVALID_PAYLOAD:":           "INVALID_PAYLOAD|",
+		"ERROR: WORKER_LOST: no number":     "TEXT_WORKER_ERROR|WORKER_LOST: no number",
+		"ERROR: saw INVALID_PAYLOAD: x":     "TEXT_WORKER_ERROR|saw INVALID_PAYLOAD: x",
+	} {
+		_, err := h.submit(t.Context(), answer, nil)
+		failed, ok := errors.AsType[*client.TaskError](err)
+		if !ok || failed.Reason+"|"+failed.Message != want {
+			t.Errorf("%s: got %#v, want %s", answer, err, want)
+		}
 	}
 }
 

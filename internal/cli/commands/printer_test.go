@@ -52,7 +52,7 @@ func TestPrinter_JSON_HasTheFieldsOfTheAPI(t *testing.T) {
 		{"--id a sum 1,2", `{"task_id":"a","function":"sum","text":"3","attempt":1,"worker_id":"w1"}`},
 		{"--id b bytes x", `{"task_id":"b","function":"bytes","result":"/wA=","attempt":1,"worker_id":"w1"}`},
 		{"--id d echo <&>", `{"task_id":"d","function":"echo","text":"<&>","attempt":1,"worker_id":"w1"}`},
-		{"--id c sum x", `{"task_id":"c","function":"sum","failure":{"reason":"HANDLER_ERROR","message":"invalid literal for int() with base 10: 'x'"},"error":{"reason":"HANDLER_ERROR","message":"invalid literal for int() with base 10: 'x'"},"attempt":1,"worker_id":"w1"}`},
+		{"--id c sum x", `{"task_id":"c","function":"sum","failure":{"reason":"INVALID_PAYLOAD","message":"invalid literal for int() with base 10: 'x'"},"error":{"reason":"INVALID_PAYLOAD","message":"invalid literal for int() with base 10: 'x'"},"attempt":1,"worker_id":"w1"}`},
 	} {
 		_, out, _ := submit(t, b, "", append([]string{"--output", "json"}, strings.Fields(c.args)...)...)
 		if out != c.want+"\n" {

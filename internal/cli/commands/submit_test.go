@@ -92,7 +92,7 @@ func TestSubmit_FailedTask_KeepsItsPlace(t *testing.T) {
 	if code != cli.Failed || out != "3\nERROR: invalid literal for int() with base 10: 'abc'\n7\n" {
 		t.Errorf("exit code %d, stdout %q", code, out)
 	}
-	if want := "task 2: invalid literal for int() with base 10: 'abc' (HANDLER_ERROR, attempt 1, worker w1)\nclient submit: 1 of 3 tasks failed\n"; errs != want {
+	if want := "task 2: invalid literal for int() with base 10: 'abc' (INVALID_PAYLOAD, attempt 1, worker w1)\nclient submit: 1 of 3 tasks failed\n"; errs != want {
 		t.Errorf("stderr %q, want %q", errs, want)
 	}
 	// For a single task, there is no summary after its error.

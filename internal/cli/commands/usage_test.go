@@ -38,7 +38,7 @@ func TestSubmit_FailureInATerminal_IsPrintedOnce(t *testing.T) {
 	}
 	testkit.Eventually(t, "the last line is shown", func() bool { return strings.Contains(screen(), "1 of 2 tasks failed") })
 	const message = "invalid literal for int() with base 10: 'x'"
-	if got := screen(); strings.Count(got, message) != 1 || !strings.Contains(got, "ERROR: task 2: "+message+" (HANDLER_ERROR, attempt 1, worker w1)\n") {
+	if got := screen(); strings.Count(got, message) != 1 || !strings.Contains(got, "ERROR: task 2: "+message+" (INVALID_PAYLOAD, attempt 1, worker w1)\n") {
 		t.Errorf("the terminal shows %q", got)
 	}
 

@@ -19,10 +19,11 @@ import (
 	"reparto/worker"
 )
 
-// Exit statuses of commands. exitRetry is EX_TEMPFAIL of sysexits.h: the command asks
-// for another attempt. The other two are a shell's statuses for a command that is not
-// executable or not found.
+// Exit statuses of commands. exitBadInput is EX_DATAERR of sysexits.h: the payload is at fault.
+// exitRetry is EX_TEMPFAIL: the command asks for another attempt. The other two are a shell's
+// statuses for a command that is not executable or not found.
 const (
+	exitBadInput      = 65
 	exitRetry         = 75
 	exitNotExecutable = 126
 	exitNotFound      = 127
@@ -32,6 +33,7 @@ const (
 const (
 	reasonExitStatus     = string(reason.ExitStatus)
 	reasonExecFailed     = string(reason.ExecFailed)
+	reasonInvalidPayload = string(reason.InvalidPayload)
 	reasonResultTooLarge = string(reason.ResultTooLarge)
 )
 
@@ -113,6 +115,7 @@ func ParseExec(spec string) (name, command string, err error) {
 // Exit status 0 means success, 75 a failure with a request for another attempt, and any
 // other a final failure. The failure's message is the last line of standard error, its
 // stack the end of that, its reason EXIT_STATUS, and its type exit-N for the status N.
+// Status 65 has the reason INVALID_PAYLOAD instead, which does not count against the worker.
 //
 // If the command can't be started (the shell exits with 126, not executable, or 127, not
 // found), another attempt is requested too, because another worker may have the command:
@@ -291,6 +294,8 @@ func (o ExecOptions) result(ctx context.Context, status int, err error, stdout *
 		failed = worker.WithErrorType(failed, "exit-"+strconv.Itoa(status))
 	}
 	switch status {
+	case exitBadInput:
+		return worker.Fail(reasonInvalidPayload, failed)
 	case exitRetry:
 		return worker.Retry(worker.Fail(reasonExitStatus, failed), 0)
 	case exitNotExecutable, exitNotFound:

@@ -23,8 +23,11 @@ func BuiltIn() worker.Handlers {
 	return worker.Handlers{"echo": Echo, "sleep": Sleep, "sum": Sum}
 }
 
-// badPayload marks err as the client's mistake, which needs no stack and no line in the worker's log.
-func badPayload(err error) error { return worker.WithStack(worker.Fatal(err), "") }
+// badPayload marks err as the client's mistake. That does not count against the worker, and needs no stack and no line
+// in the worker's log.
+func badPayload(err error) error {
+	return worker.WithStack(worker.Fatal(worker.Fail(reasonInvalidPayload, err)), "")
+}
 
 // Echo returns the payload unchanged.
 func Echo(_ context.Context, t worker.Task) ([]byte, error) { return t.Payload, nil }

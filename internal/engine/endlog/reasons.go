@@ -93,7 +93,7 @@ var cures = map[reason.Reason]string{
 	reason.ProcessDied:              "find out why the handler's process dies",
 	reason.MemoryExceeded:           "raise the worker's limit of memory",
 	reason.AttemptTimeout:           "make the handler faster, or raise its attempt timeout",
-	reason.InvalidPayload:           "roll the worker back, or let its type accept the payload",
+	reason.InvalidPayload:           "correct the payload; after a deploy, roll the worker back, or let its type accept the payload",
 	reason.StepValueInvalid:         "roll the worker back, or let its types accept the saved values",
 	reason.StepNameReused:           "roll the worker back, or in a loop, add the index to the name",
 	reason.StepOutcomeChanged:       "roll the worker back, and check what both branches have done",

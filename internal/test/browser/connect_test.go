@@ -83,7 +83,7 @@ func TestConnectWeb_AnotherOrigin_WorksInEachEncoding(t *testing.T) {
 	}
 	must(w, chromedp.Navigate(origin))
 	check("result", "6")
-	check("failure", "HANDLER_ERROR")
+	check("failure", "INVALID_PAYLOAD")
 	check("details", "Unavailable NO_WORKER")
 	check("deadline", "DeadlineExceeded")
 	check("abort", "Canceled")

@@ -12,7 +12,7 @@ def process_task(task_data: str) -> str:
     try:
         return str(sum(int(n.strip()) for n in task_data.split(",")))
     except ValueError as error:
-        raise Fail(str(error))
+        raise Fail(str(error), reason="INVALID_PAYLOAD")
 
 
 worker.run()

@@ -9,7 +9,7 @@ def process_task(task_data):
     try:
         return str(sum(int(n.strip()) for n in task_data.split(",")))
     except ValueError as error:
-        return f"ERROR: {error}"
+        return f"ERROR: INVALID_PAYLOAD: {error}"
 
 
 connection = socket.create_connection(sys.argv[1].split(":"))

@@ -36,9 +36,10 @@ func (s *Tasks) scan(ctx context.Context, q task.Query, token string, keep func(
 	if err := s.findParent(ctx, &q); err != nil {
 		return "", err
 	}
+	relatives := newFailedRelatives(s.backend, &q)
 	for start, found := time.Now(), 0; ; {
 		q.Limit = min(maxPage, maxBulk-found)
-		records, end, err := s.listPage(ctx, q)
+		records, end, err := s.listPage(ctx, q, relatives)
 		if err != nil {
 			return "", failed(ctx, s.log.log, err)
 		}

@@ -144,6 +144,12 @@ func (s *Tasks) selects(ctx context.Context, q *task.Query, r *task.Record) bool
 	if q.After != "" && (r.After() == nil || !slices.Contains(r.After().IDs, q.After)) {
 		return false
 	}
+	if q.Unhandled && q.Matches(r) {
+		unhandled, err := newFailedRelatives(s.backend, q).unhandled(ctx, []task.Record{*r})
+		if err != nil || len(unhandled) == 0 {
+			return false
+		}
+	}
 	if q.Worker == "" && len(q.Metadata) == 0 {
 		return q.Matches(r)
 	}

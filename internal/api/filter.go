@@ -51,6 +51,9 @@ func changeable(ctx context.Context, f *pb.TaskFilter) (task.Query, error) {
 	if proto.Size(f) == proto.Size(&pb.TaskFilter{CountedAt: f.GetCountedAt()}) {
 		return task.Query{}, Invalid("filter", "is empty and would select all tasks; set at least one of its fields")
 	}
+	if f.GetIgnoreCase() {
+		return task.Query{}, Invalid("filter", "has ignore_case, which is only for listings; give the texts in their case")
+	}
 	if unknown := f.ProtoReflect().GetUnknown(); len(unknown) > 0 {
 		number, _, _ := protowire.ConsumeTag(unknown)
 		problem := fmt.Sprintf("has the field %d, which this balancer would ignore; update the balancer", number)
@@ -123,6 +126,18 @@ func filterFromWire(f *pb.TaskFilter) (q task.Query, err error) {
 		if err != nil {
 			return q, Invalid("filter", err.Error())
 		}
+	}
+	if f.GetIgnoreCase() {
+		ignoreCase(&q)
+	}
+	if f.GetErrorGroup() != "" {
+		if err := selectGroup(&q, f.GetErrorGroup()); err != nil {
+			return q, err
+		}
+	}
+	if f.GetUnhandled() {
+		q.Unhandled, q.State = true, cmp.Or(q.State, task.Failed)
+		q.Conditions = append(q.Conditions, func(r *task.Record) bool { return r.State == task.Failed })
 	}
 	if q.EnqueuedFrom, err = timeFromWire(f.GetEnqueuedFrom()); err != nil {
 		return q, err

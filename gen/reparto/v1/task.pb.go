@@ -4140,7 +4140,16 @@ type TaskFilter struct {
 	// conditions since: those that were enqueued, retried or finished later, or that have entered a state or reached a
 	// worker that the filter asks for. A bulk retry or delete also judges their dependencies and dependents as of that
 	// time. A filter that has only this field counts as empty.
-	CountedAt     *timestamppb.Timestamp `protobuf:"bytes,19,opt,name=counted_at,json=countedAt,proto3" json:"counted_at,omitempty"`
+	CountedAt *timestamppb.Timestamp `protobuf:"bytes,19,opt,name=counted_at,json=countedAt,proto3" json:"counted_at,omitempty"`
+	// Only failed tasks, without the children whose failures no ancestor has passed on: a child counts if it is
+	// detached, or if all its ancestors have failed with DEPENDENCY_FAILED.
+	Unhandled bool `protobuf:"varint,20,opt,name=unhandled,proto3" json:"unhandled,omitempty"`
+	// Only the tasks in one group of messages on the console's page of failures. The links of that page have the value,
+	// whose form may change with any release.
+	ErrorGroup string `protobuf:"bytes,21,opt,name=error_group,json=errorGroup,proto3" json:"error_group,omitempty"`
+	// Compares `function`, `key`, `id_prefix`, `reason`, `error_type` and `error_message` in any case, and so without
+	// an index. A call that changes tasks refuses it.
+	IgnoreCase    bool `protobuf:"varint,22,opt,name=ignore_case,json=ignoreCase,proto3" json:"ignore_case,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4306,6 +4315,27 @@ func (x *TaskFilter) GetCountedAt() *timestamppb.Timestamp {
 		return x.CountedAt
 	}
 	return nil
+}
+
+func (x *TaskFilter) GetUnhandled() bool {
+	if x != nil {
+		return x.Unhandled
+	}
+	return false
+}
+
+func (x *TaskFilter) GetErrorGroup() string {
+	if x != nil {
+		return x.ErrorGroup
+	}
+	return ""
+}
+
+func (x *TaskFilter) GetIgnoreCase() bool {
+	if x != nil {
+		return x.IgnoreCase
+	}
+	return false
 }
 
 type ListTasksResponse struct {
@@ -7644,7 +7674,7 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"page_token\x18\x04 \x01(\tR\tpageToken\x12.\n" +
 	"\x06filter\x18\x05 \x01(\v2\x16.reparto.v1.TaskFilterR\x06filter\x12+\n" +
 	"\x05order\x18\x06 \x01(\x0e2\x15.reparto.v1.TaskOrderR\x05order\x12\x1a\n" +
-	"\bpreviews\x18\a \x01(\bR\bpreviews\"\x98\x06\n" +
+	"\bpreviews\x18\a \x01(\bR\bpreviews\"\xf8\x06\n" +
 	"\n" +
 	"TaskFilter\x12+\n" +
 	"\x05state\x18\x01 \x01(\x0e2\x15.reparto.v1.TaskStateR\x05state\x12\x1a\n" +
@@ -7668,7 +7698,12 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\x0echanged_before\x18\x11 \x01(\v2\x1a.google.protobuf.TimestampR\rchangedBefore\x12#\n" +
 	"\rerror_message\x18\x12 \x01(\tR\ferrorMessage\x129\n" +
 	"\n" +
-	"counted_at\x18\x13 \x01(\v2\x1a.google.protobuf.TimestampR\tcountedAt\x1a;\n" +
+	"counted_at\x18\x13 \x01(\v2\x1a.google.protobuf.TimestampR\tcountedAt\x12\x1c\n" +
+	"\tunhandled\x18\x14 \x01(\bR\tunhandled\x12\x1f\n" +
+	"\verror_group\x18\x15 \x01(\tR\n" +
+	"errorGroup\x12\x1f\n" +
+	"\vignore_case\x18\x16 \x01(\bR\n" +
+	"ignoreCase\x1a;\n" +
 	"\rMetadataEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"c\n" +

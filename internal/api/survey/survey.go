@@ -135,10 +135,8 @@ func Take(ctx context.Context, c Services, now time.Time, cluster bool) *Survey 
 	var parts sync.WaitGroup
 	var failed, expired []*pb.Task
 	var failedErr, expiredErr error
-	parts.Go(func() { failed, failedErr = listEnded(ctx, c.ListTasks, pb.TaskState_TASK_STATE_FAILED, nil, maxPages) })
-	parts.Go(func() {
-		expired, expiredErr = listEnded(ctx, c.ListTasks, pb.TaskState_TASK_STATE_EXPIRED, nil, maxPages)
-	})
+	parts.Go(func() { failed, failedErr = listEnded(ctx, c.ListTasks, pb.TaskState_TASK_STATE_FAILED) })
+	parts.Go(func() { expired, expiredErr = listEnded(ctx, c.ListTasks, pb.TaskState_TASK_STATE_EXPIRED) })
 	parts.Go(func() { s.Schedules = schedules(ctx, c, since) })
 	parts.Go(func() {
 		functions := waitingFunctions(ctx, c, cluster)
@@ -148,7 +146,7 @@ func Take(ctx context.Context, c Services, now time.Time, cluster bool) *Survey 
 		}
 	})
 	parts.Wait()
-	all := newEnded(slices.Concat(failed, expired))
+	all := NewEnded(slices.Concat(failed, expired))
 	s.Failed, s.Expired = all.outcomes(failed, failedErr, since), all.outcomes(expired, expiredErr, since)
 	return s
 }
@@ -165,14 +163,14 @@ func pages(read func(token string) (next string, err error)) (err error) {
 }
 
 // outcomes counts the tasks of a listing that ended with err, except calls and those that were handled.
-func (e ended) outcomes(listed []*pb.Task, err error, since time.Time) Outcomes {
+func (e Ended) outcomes(listed []*pb.Task, err error, since time.Time) Outcomes {
 	o := Outcomes{Recent: map[string]*Group{}, KeptAll: err == nil, Err: err}
 	for _, t := range listed {
 		old := t.GetFinishTime().AsTime().Before(since)
 		if old {
 			o.Err = nil
 		}
-		if e.handled(t) || t.GetSubmitted() {
+		if e.Handled(t) || t.GetSubmitted() {
 			continue
 		}
 		if !AnsweredFor(t) {

@@ -47,7 +47,8 @@ func (p *page) dryRun() (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	d := &bulkData{Conditions: p.conditions(f), Matched: n.matched + n.runs, Back: f.listPath(), LeftOut: p.leftOut(n)}
+	d := &bulkData{Matched: n.matched + n.runs, Back: f.listPath(), LeftOut: p.leftOut(n)}
+	d.Conditions = p.conditions(f, p.api.groupPattern(f))
 	d.Nothing, d.Next = p.nothing(rest, "NothingToChange"), p.next(rest)
 	d.Sentence, d.Confirm = p.question(do, n, rest == "")
 	if rest == "" {
@@ -145,11 +146,12 @@ func (a *action) changeAll() (outcome, error) {
 	if err != nil {
 		return outcome{}, err
 	}
+	conditions := a.conditions(f, a.api.groupPattern(f)) // while its tasks are there
 	n, rest, err := a.api.bulk(do, pinned, false)
 	if err != nil && n.changed == 0 {
 		return outcome{}, err
 	}
-	result := outcome{f.listPath(), a.bulkNotice(do, f, n)}
+	result := outcome{f.listPath(), a.bulkNotice(do, conditions, n)}
 	if rest != "" || n.moreRuns {
 		result.next = bulkPath(do, f)
 		result.notice.Text += " " + a.T["MoreRemain"]
@@ -201,9 +203,9 @@ func (rq request) shownCount(field string) (n int64, isExact bool) {
 }
 
 // bulkNotice says how many tasks were changed, and names their filter.
-func (a *action) bulkNotice(do string, f *filter, n bulkCounts) notice {
+func (a *action) bulkNotice(do string, selectedBy []named, n bulkCounts) notice {
 	var conditions []string
-	for _, c := range a.conditions(f) {
+	for _, c := range selectedBy {
 		conditions = append(conditions, c.Name+": "+short(c.Value, 60))
 	}
 	done := notice{Text: fmt.Sprintf(a.T[noticeOf[do]], a.number(n.changed))}

@@ -10,7 +10,6 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	pb "reparto/gen/reparto/v1"
-	"reparto/internal/api/survey"
 	"reparto/internal/core/task"
 )
 
@@ -18,6 +17,7 @@ import (
 const (
 	maxCountedFailures = 10_000
 	maxMessageBytes    = 16 << 20 // of all distinct messages
+	childrenTime       = 3 * time.Second
 	failuresTime       = 5 * time.Second
 )
 
@@ -39,6 +39,9 @@ func (c *failureCount) add(more failureCount) {
 // failureCause is what the tasks of a failureGroup have in common.
 type failureCause struct{ function, reason, errorType string }
 
+// errorTypeOf returns the type of an error as a filter names it.
+func errorTypeOf(f *pb.Failure) string { return cmp.Or(f.GetErrorType(), task.NoErrorType) }
+
 type failureGroup struct {
 	failureCause
 	failureCount
@@ -50,8 +53,9 @@ type failureGroups struct {
 	byCause             map[failureCause]*failureGroup
 	tasks, messageBytes int
 
-	next   string // the token of the page with the tasks that were not counted
-	partly bool   // failed children may be missing
+	next    string // the token of the page with the tasks that were not counted
+	isFirst bool   // no page comes before this one
+	partly  bool   // failed children may be missing
 }
 
 func (all *failureGroups) add(tasks []*pb.Task) {
@@ -61,7 +65,7 @@ func (all *failureGroups) add(tasks []*pb.Task) {
 	all.tasks += len(tasks)
 	for _, t := range tasks {
 		failure := t.GetFailure()
-		cause := failureCause{t.GetFunction(), failure.GetReason(), cmp.Or(failure.GetErrorType(), task.NoErrorType)}
+		cause := failureCause{t.GetFunction(), failure.GetReason(), errorTypeOf(failure)}
 		g := all.byCause[cause]
 		if g == nil {
 			g = &failureGroup{failureCause: cause, byMessage: map[string]*failureCount{}}
@@ -85,6 +89,11 @@ func (all *failureGroups) isFull() bool {
 	return all.tasks >= maxCountedFailures || all.messageBytes >= maxMessageBytes
 }
 
+// isWhole reports whether a row counts all tasks that its filter selects.
+func (all *failureGroups) isWhole(c failureCount) bool {
+	return all.isFirst && all.next == "" && (c.children == 0 || !all.partly)
+}
+
 // largestFirst returns the groups.
 func (all *failureGroups) largestFirst() []*failureGroup {
 	return slices.SortedFunc(maps.Values(all.byCause), func(a, b *failureGroup) int {
@@ -97,6 +106,7 @@ func (all *failureGroups) largestFirst() []*failureGroup {
 // The first page has all other children.
 func (cl *clients) failureGroups(selected *pb.TaskFilter) (*failureGroups, error) {
 	all, page := &failureGroups{}, cl.r.FormValue("page")
+	all.isFirst = page == ""
 	req := &pb.ListTasksRequest{
 		State: pb.TaskState_TASK_STATE_FAILED, Filter: proto.CloneOf(selected), Order: pb.TaskOrder_TASK_ORDER_ID,
 		PageSize: 1000, PageToken: page,
@@ -118,11 +128,45 @@ func (cl *clients) failureGroups(selected *pb.TaskFilter) (*failureGroups, error
 	if page != "" || namesChildren {
 		return all, nil
 	}
-	list := func(ctx context.Context, req *pb.ListTasksRequest) (*pb.ListTasksResponse, error) {
-		return cl.tasks.ListTasks(ctx, req)
-	}
-	children, err := survey.FailedChildren(cl.r.Context(), list, selected)
-	all.add(children)
-	all.partly = err != nil
+	all.addChildren(cl, selected)
 	return all, nil
+}
+
+// addChildren counts the failed children of a filter whose failures were not handled, the newest first.
+func (all *failureGroups) addChildren(cl *clients, selected *pb.TaskFilter) {
+	ctx, cancel := context.WithTimeout(cl.r.Context(), childrenTime)
+	defer cancel()
+	req := &pb.ListTasksRequest{Filter: proto.CloneOf(selected), Order: pb.TaskOrder_TASK_ORDER_FINISHED, PageSize: 1000}
+	req.Filter.Unhandled = true
+	for listed, bytesBefore := 0, all.messageBytes; ; {
+		resp, err := cl.tasks.ListTasks(ctx, req)
+		listed += len(resp.GetTasks())
+		all.add(slices.DeleteFunc(resp.GetTasks(), func(t *pb.Task) bool { return t.GetParentId() == "" }))
+		req.PageToken = resp.GetNextPageToken()
+		all.partly = err != nil || req.GetPageToken() != ""
+		isFull := listed >= maxCountedFailures || all.messageBytes-bytesBefore >= maxMessageBytes
+		if req.GetPageToken() == "" || isFull {
+			return
+		}
+	}
+}
+
+// groupPattern describes the ErrorGroup of a filter by the message of one of its tasks. It returns "" if it finds none.
+func (cl *clients) groupPattern(f *filter) string {
+	group, ok := task.ParseMessageGroup(f.ErrorGroup)
+	selected, err := f.wire()
+	if !ok || err != nil {
+		return ""
+	}
+	ctx, cancel := context.WithTimeout(cl.r.Context(), lookupTime)
+	defer cancel()
+	for req := (&pb.ListTasksRequest{Filter: selected, PageSize: 1}); ; {
+		resp, _ := cl.tasks.ListTasks(ctx, req) // the page's own calls report an error
+		if found := resp.GetTasks(); len(found) > 0 {
+			return messageLabels([]string{group.Pattern(found[0].GetFailure().GetMessage())})[0]
+		}
+		if req.PageToken = resp.GetNextPageToken(); req.GetPageToken() == "" {
+			return ""
+		}
+	}
 }

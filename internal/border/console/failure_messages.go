@@ -2,67 +2,130 @@ package console
 
 import (
 	"cmp"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
+
+	"reparto/internal/core/task"
 )
 
 const (
 	// messagesOfAGroup is how many messages a group of failures shows.
 	messagesOfAGroup = 5
-	// maxMessageText is how many bytes of a message select its tasks; proxies refuse long addresses.
-	maxMessageText = 200
+	// nearlyAll is the ratio of distinct values to tasks from which a value in a message counts as an ID.
+	nearlyAll = 0.8
 )
 
-// messageCount counts the tasks of a group whose messages contain a text. These are the tasks that a filter with this
-// text selects, so a task may be in several counts.
+// messageCount counts the tasks of a failureGroup whose messages are in one task.MessageGroup. Each task is in one.
 type messageCount struct {
-	text string
+	group task.MessageGroup
 	failureCount
 }
 
-// messageText returns the beginning of a message, in a form that a filter reads unchanged.
-func messageText(message string) string {
-	text := strings.TrimSpace(message)
-	if len(text) > maxMessageText {
-		text = strings.TrimSpace(string(wholeCharacters([]byte(text[:maxMessageText]))))
-	}
-	if fromField(text) != text { // a filter would remove the quotes, and read the escapes
-		return strings.TrimSpace(text[1:])
-	}
-	return text
+func (m *messageCount) pattern() string { return m.group.Pattern(m.lastMessage) }
+
+// splitMessage is a distinct message of a failureGroup, with its values; see task.SplitMessage.
+type splitMessage struct {
+	values []string
+	*failureCount
 }
 
 // commonMessages returns the most frequent messages of a group, and how many tasks have none of them. It returns
-// nothing if all tasks have the same one. required is the text by which the group's tasks were selected, or empty.
-func (g *failureGroup) commonMessages(required string) (common []messageCount, others int64) {
-	byText := map[string]int64{}
+// nothing if that would repeat the group's own row.
+func (g *failureGroup) commonMessages() (common []messageCount, others int64) {
+	byTexts := map[task.MessageGroup][]splitMessage{}
 	for message, count := range g.byMessage {
-		byText[messageText(message)] += count.tasks
+		_, values := task.SplitMessage(message)
+		texts := task.GroupOfMessage(message, 1<<len(values)-1)
+		byTexts[texts] = append(byTexts[texts], splitMessage{values, count})
 	}
-	if len(byText) < 2 {
+	var all []messageCount
+	for similar := range maps.Values(byTexts) {
+		all = append(all, countMessages(similar, 0)...)
+	}
+	if len(all) < 2 {
 		return nil, 0
 	}
-	// Such a text would replace the required one in a filter, and then select tasks that the group lacks.
-	maps.DeleteFunc(byText, func(text string, _ int64) bool { return text == "" || !strings.Contains(text, required) })
-	texts := slices.SortedFunc(maps.Keys(byText), func(a, b string) int {
-		return cmp.Or(cmp.Compare(byText[b], byText[a]), cmp.Compare(a, b))
+	slices.SortFunc(all, func(a, b messageCount) int {
+		return cmp.Or(cmp.Compare(b.tasks, a.tasks), b.lastTime.Compare(a.lastTime), cmp.Compare(a.lastID, b.lastID))
 	})
-	for _, text := range texts[:min(len(texts), messagesOfAGroup)] {
-		common = append(common, messageCount{text: text})
+	common = all[:min(len(all), messagesOfAGroup)]
+	for _, rare := range all[len(common):] {
+		others += rare.tasks
 	}
-	for message, count := range g.byMessage {
-		isShown := false
-		for i := range common {
-			if strings.Contains(message, common[i].text) {
-				common[i].add(*count)
-				isShown = true
-			}
-		}
-		if !isShown {
-			others += count.tasks
-		}
-	}
-	slices.SortStableFunc(common, func(a, b messageCount) int { return cmp.Compare(b.tasks, a.tasks) })
 	return common, others
+}
+
+// countMessages groups messages that differ only in their values. It ignores a place in which nearly every task has
+// another value, such as the number of an order, if there are too many of those to show. Any other difference, such as
+// an HTTP status, divides the messages. ignored has the places that were ignored before the last division.
+func countMessages(similar []splitMessage, ignored task.ValueSet) (all []messageCount) {
+	var sum failureCount
+	for _, m := range similar {
+		sum.add(*m.failureCount)
+	}
+	var coarsest map[string][]splitMessage
+	for place := range similar[0].values {
+		byValue := map[string][]splitMessage{}
+		for _, m := range similar {
+			byValue[m.values[place]] = append(byValue[m.values[place]], m)
+		}
+		isID := len(byValue) > messagesOfAGroup && float64(len(byValue)) >= nearlyAll*float64(sum.tasks)
+		switch {
+		case len(byValue) == 1:
+			ignored &^= 1 << place
+		case isID || ignored.Has(place):
+			ignored |= 1 << place
+		case coarsest == nil || len(byValue) < len(coarsest):
+			coarsest = byValue
+		}
+	}
+	if coarsest == nil {
+		return []messageCount{{task.GroupOfMessage(sum.lastMessage, ignored), sum}}
+	}
+	for part := range maps.Values(coarsest) {
+		all = append(all, countMessages(part, ignored)...)
+	}
+	return all
+}
+
+// Lengths of the parts that a row shows of a long message, in characters.
+const (
+	labelHead = 120
+	labelTail = 80
+)
+
+// messageLabels returns a text on one line for each pattern. Of a long one it has the beginning, and the part in which
+// it differs from the most similar other one.
+func messageLabels(patterns []string) []string {
+	lines := make([][]rune, len(patterns))
+	for i, pattern := range patterns {
+		lines[i] = []rune(short(pattern, len(pattern)*4))
+	}
+	labels := make([]string, len(lines))
+	for i, line := range lines {
+		from := len(line) - labelTail
+		if at := lastDivergence(lines, i); at >= labelHead {
+			from = min(from, at-labelTail/4)
+		}
+		if from <= labelHead {
+			labels[i] = cmp.Or(short(string(line), labelHead+labelTail), "–")
+			continue
+		}
+		labels[i] = fmt.Sprint(strings.TrimSpace(string(line[:labelHead])), " … ", short(string(line[from:]), labelTail))
+	}
+	return labels
+}
+
+// lastDivergence returns the length of the longest beginning that lines[i] shares with another line.
+func lastDivergence(lines [][]rune, i int) (longest int) {
+	for j, other := range lines {
+		n := 0
+		for j != i && n < min(len(other), len(lines[i])) && other[n] == lines[i][n] {
+			n++
+		}
+		longest = max(longest, n)
+	}
+	return longest
 }

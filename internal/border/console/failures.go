@@ -42,6 +42,17 @@ func cause(reason, errorType string) string {
 	return short(reason, 128) + " · " + short(errorType, 128)
 }
 
+// withoutType returns a message for a place beside the type of its error. Those of Python begin with that type.
+func withoutType(message, errorType string) string {
+	if errorType == "" {
+		return message
+	}
+	if message == errorType {
+		return ""
+	}
+	return strings.TrimPrefix(message, errorType+": ")
+}
+
 func (p *page) failures() (any, error) {
 	f := p.filter()
 	selected, err := f.wire()
@@ -53,7 +64,7 @@ func (p *page) failures() (any, error) {
 		return nil, err
 	}
 	d := &failuresData{Next: p.next(groups.next), Nothing: p.nothing(groups.next, "NoFailures"), Partly: groups.partly}
-	d.Changes = p.May.Administer || p.May.Submit
+	d.Changes = (p.May.Administer || p.May.Submit) && f.IgnoreCase == ""
 	switch {
 	case p.May.Observe && f.Function != "":
 		d.Calls = functionPath(f.Function)
@@ -66,7 +77,7 @@ func (p *page) failures() (any, error) {
 			others += g.tasks
 			continue
 		}
-		d.Groups = append(d.Groups, p.groupRow(*f, g))
+		d.Groups = append(d.Groups, p.groupRow(*f, g, groups))
 	}
 	if others > 0 {
 		d.Others = fmt.Sprintf(p.T["OtherTasks"], p.number(others))
@@ -75,36 +86,41 @@ func (p *page) failures() (any, error) {
 }
 
 // groupRow describes a group of the tasks that a filter selects.
-func (p *page) groupRow(f filter, g *failureGroup) groupRow {
+func (p *page) groupRow(f filter, g *failureGroup, all *failureGroups) groupRow {
 	f.State, f.Function, f.Reason, f.ErrorType = "FAILED", g.function, g.reason, g.errorType
-	row := groupRow{failureRow: p.failureRow(f, g.failureCount)}
-	row.Message = cmp.Or(short(g.lastMessage, 200), g.lastID)
-	common, others := g.commonMessages(f.ErrorMessage)
-	for _, m := range common {
-		f.ErrorMessage = m.text
-		row.Messages = append(row.Messages, p.failureRow(f, m.failureCount))
+	row := groupRow{failureRow: p.failureRow(f, g.failureCount, all)}
+	row.Message = cmp.Or(short(withoutType(g.lastMessage, g.errorType), 200), g.lastID)
+	common, others := g.commonMessages()
+	patterns := make([]string, len(common))
+	for i := range common {
+		patterns[i] = withoutType(common[i].pattern(), g.errorType)
 	}
-	if others > 0 && len(common) > 0 {
+	for i, label := range messageLabels(patterns) {
+		f.ErrorGroup = common[i].group.String()
+		below := p.failureRow(f, common[i].failureCount, all)
+		below.Message = label
+		row.Messages = append(row.Messages, below)
+	}
+	if others > 0 {
 		row.OtherMessages = fmt.Sprintf(p.T["OtherMessages"], p.number(others))
 	}
 	return row
 }
 
-// failureRow describes the tasks that a filter selects.
-func (p *page) failureRow(f filter, count failureCount) failureRow {
-	if count.children == 0 { // else the filter would also select the children that the count leaves out
+// failureRow describes counted tasks. It adds to their filter what leaves out the children that were not counted.
+func (p *page) failureRow(f filter, count failureCount, all *failureGroups) failureRow {
+	switch {
+	case count.children == 0:
 		f.NoParent, f.Children = "true", ""
+	case f.Parent == "":
+		f.Unhandled = "true"
 	}
 	row := failureRow{
-		Function: f.Function, Reason: cause(f.Reason, f.ErrorType), Message: short(f.ErrorMessage, 200),
-		Count: p.number(count.tasks), LastID: count.lastID, Last: p.ago(timestamppb.New(count.lastTime)),
-		Tasks: f.path(), Retry: bulkPath("retry", &f),
+		Function: f.Function, Reason: cause(f.Reason, f.ErrorType), Count: p.bound(count.tasks, all.isWhole(count)),
+		LastID: count.lastID, Last: p.ago(timestamppb.New(count.lastTime)), Tasks: f.listPath(),
 	}
-	if f.NoParent == "" {
-		row.Tasks = f.withChildren().path()
-	}
-	if f.Reason != "" && f.Reason == strings.TrimSpace(f.Reason) { // else it would select other groups
-		row.Delete = bulkPath("delete", &f)
+	if f.Reason != "" { // else the buttons would select other groups
+		row.Retry, row.Delete = bulkPath("retry", &f), bulkPath("delete", &f)
 	}
 	return row
 }

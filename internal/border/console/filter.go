@@ -26,6 +26,7 @@ type filter struct {
 	From, To, ChangedBefore                                              string
 	ErrorMessage, After, Waiting, Manual                                 string
 	Parent, NoParent, Children                                           string
+	ErrorGroup, Unhandled, IgnoreCase                                    string
 	// countedAt is the time of the dry run that a change confirms. It is no field of the form.
 	countedAt time.Time
 }
@@ -52,6 +53,9 @@ func (f *filter) parameters() []struct {
 		{"metadata", "Metadata", &f.Metadata},
 		{"error_type", "ErrorType", &f.ErrorType},
 		{"error_message", "ErrorMessage", &f.ErrorMessage},
+		{"error_group", "ErrorGroup", &f.ErrorGroup},
+		{"unhandled", "OnlyUnhandled", &f.Unhandled},
+		{"ignore_case", "IgnoreCase", &f.IgnoreCase},
 		{"after", "DependsOn", &f.After},
 		{"waiting", "OnlyWaiting", &f.Waiting},
 		{"manual", "OnlyManual", &f.Manual},
@@ -87,7 +91,9 @@ func (rq request) checkQuery() error {
 }
 
 // Any reports whether the filter selects by anything.
-func (f *filter) Any() bool { return *f != filter{Children: f.Children, countedAt: f.countedAt} }
+func (f *filter) Any() bool {
+	return *f != filter{Children: f.Children, IgnoreCase: f.IgnoreCase, countedAt: f.countedAt}
+}
 
 // listed returns the filter of what the list of tasks shows: children only if f asks for them.
 func (f *filter) listed() *filter {
@@ -105,9 +111,10 @@ func (f *filter) withChildren() *filter {
 	return &with
 }
 
-// toField returns a value for a field of a form. One with hidden characters is quoted, which shows them.
+// toField returns a value for a field of a form. One with hidden characters or with spaces around it is quoted, which
+// shows them.
 func toField(value string) string {
-	if strings.ContainsFunc(value, unfitForField) {
+	if needsQuotes(value) {
 		return strconv.QuoteToASCII(value)
 	}
 	return value
@@ -116,10 +123,15 @@ func toField(value string) string {
 // fromField is the inverse of toField.
 func fromField(text string) string {
 	value, err := strconv.Unquote(text)
-	if err == nil && text[0] == '"' && strings.ContainsFunc(value, unfitForField) {
+	if err == nil && text[0] == '"' && needsQuotes(value) {
 		return value
 	}
 	return text
+}
+
+// needsQuotes reports whether a filter would read a value as another, or a field would hide a part of it.
+func needsQuotes(value string) bool {
+	return strings.ContainsFunc(value, unfitForField) || value != strings.TrimSpace(value) || fromField(value) != value
 }
 
 func unfitForField(r rune) bool { return hidden(r) || unicode.IsControl(r) }
@@ -140,7 +152,7 @@ func (f *filter) query() url.Values {
 	query := url.Values{}
 	for _, field := range f.parameters() {
 		if *field.value != "" {
-			query.Set(field.name, *field.value)
+			query.Set(field.name, toField(*field.value))
 		}
 	}
 	return query
@@ -171,9 +183,13 @@ func (f *filter) wire() (to *pb.TaskFilter, err error) {
 		Key: f.Key, Reason: f.Reason, ErrorType: f.ErrorType, IdPrefix: f.ID, ParentId: f.Parent,
 		ErrorMessage: f.ErrorMessage, After: f.After,
 		NoParent: f.NoParent != "", Waiting: f.Waiting != "", Manual: f.Manual != "",
+		ErrorGroup: f.ErrorGroup, Unhandled: f.Unhandled != "", IgnoreCase: f.IgnoreCase != "",
 	}
 	to.CountedAt = convert.Timestamp(f.countedAt)
-	flags := []named{{"no_parent", f.NoParent}, {"children", f.Children}, {"waiting", f.Waiting}, {"manual", f.Manual}}
+	flags := []named{
+		{"no_parent", f.NoParent}, {"children", f.Children}, {"waiting", f.Waiting}, {"manual", f.Manual},
+		{"unhandled", f.Unhandled}, {"ignore_case", f.IgnoreCase},
+	}
 	for _, flag := range flags {
 		if flag.Value != "" && flag.Value != "true" {
 			return nil, status.Errorf(codes.InvalidArgument,
@@ -259,8 +275,9 @@ func keyPath(key string) string {
 	return "/console/tasks?" + url.Values{"key": {key}, "children": {"true"}}.Encode()
 }
 
-// conditions returns the fields that are set, with their labels.
-func (lc locale) conditions(f *filter) (all []named) {
+// conditions returns the fields that are set, with their labels. pattern describes the ErrorGroup; see
+// groupPattern.
+func (lc locale) conditions(f *filter, pattern string) (all []named) {
 	for _, field := range f.parameters() {
 		value := *field.value
 		if field.name == "state" && value != "" {
@@ -269,12 +286,15 @@ func (lc locale) conditions(f *filter) (all []named) {
 		if field.name == "no_parent" && value != "" {
 			value = lc.T["LeftOut"]
 		}
-		isFlag := field.name == "waiting" || field.name == "manual"
+		if field.name == "error_group" && value != "" {
+			value = cmp.Or(pattern, value)
+		}
+		isFlag := slices.Contains([]string{"waiting", "manual", "unhandled", "ignore_case"}, field.name)
 		if isFlag && value != "" {
 			value = "✓"
 		}
 		if value != "" && field.name != "children" {
-			all = append(all, named{lc.T[field.word], short(value, 200)})
+			all = append(all, named{lc.T[field.word], short(value, 220)})
 		}
 	}
 	return all

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	pb "reparto/gen/reparto/v1"
+	"reparto/internal/core/task"
 	"reparto/internal/store/memory"
 )
 
@@ -19,6 +20,7 @@ var wholeFilter = filter{
 	ID: "order", State: "SCHEDULED", Function: "f", Key: "acme", Reason: "BUG", ErrorType: "KeyError", Owner: "shop",
 	Worker: "w1", Metadata: "a=b", ErrorMessage: "line 1\nline 2", After: "first", Waiting: "true", Manual: "true",
 	From: "2020-01-01T10:00", To: "2200-01-01T10:00:30", ChangedBefore: "2200-02-01T10:00", Parent: "run",
+	ErrorGroup: task.GroupOfMessage("busy", 0).String(), Unhandled: "true", IgnoreCase: "true",
 }
 
 // selectedBy returns the tasks that the fields of a form select.

@@ -32,6 +32,8 @@ type tasksData struct {
 	RetryAll, CancelAll, DeleteAll string
 	WithChildren                   string // the path to try if nothing was found among the other tasks
 	LacksCalls                     bool   // the user may look for calls here
+	Pattern                        string // describes the filter's ErrorGroup
+	ExactLists                     []link // in place of the changes of all that match, if the filter ignores case
 	Unused                         bool   // there is no task at all
 }
 
@@ -77,6 +79,10 @@ func (p *page) listTasks() (*tasksData, error) {
 		return nil, err
 	}
 	d.Tabs, d.Finished = p.tabs(*f, req), req.Order == pb.TaskOrder_TASK_ORDER_FINISHED
+	d.Pattern = p.api.groupPattern(listed)
+	if f.IgnoreCase != "" {
+		d.ExactLists = exactLists(f, found)
+	}
 	for _, t := range found {
 		d.Tasks = append(d.Tasks, p.taskRow(t, d.Finished))
 	}

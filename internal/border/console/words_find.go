@@ -9,8 +9,15 @@ var findWords = map[string]text{
 		"No se ha encontrado nada. Escribe el principio de un id, una función, parte del mensaje de un error, " +
 			"o una clave, un tipo de error o un motivo enteros. Las llamadas no se guardan, y no se pueden buscar.",
 	},
-	"ChangedBefore":  {"In this state since before (UTC)", "En este estado desde antes de (UTC)"},
-	"ErrorMessage":   {"Message contains", "El mensaje contiene"},
+	"ChangedBefore": {"In this state since before (UTC)", "En este estado desde antes de (UTC)"},
+	"ErrorMessage":  {"Message contains", "El mensaje contiene"},
+	"ErrorGroup":    {"Message", "Mensaje"},
+	"OnlyUnhandled": {"Failure that no parent has handled", "Fallo que ninguna tarea madre ha tratado"},
+	"IgnoreCase":    {"Ignore case", "Ignorar mayúsculas"},
+	"ChangesNeedCase": {
+		"This list ignores case. To change all tasks that match, choose one spelling:",
+		"Esta lista ignora las mayúsculas. Para cambiar todas las tareas que coinciden, elige una grafía:",
+	},
 	"OtherMessages":  {"Tasks with other messages: %s.", "Tareas con otros mensajes: %s."},
 	"DependsOn":      {"Depends on the task", "Depende de la tarea"},
 	"OnlyWaiting":    {"Waits for tasks or an answer", "Espera tareas o una respuesta"},

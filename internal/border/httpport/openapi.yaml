@@ -90,6 +90,9 @@ paths:
         - {name: reason, in: query, schema: {type: string}, description: "The reason of the failure."}
         - {name: error_type, in: query, schema: {type: string}, description: "The type of the handler's error; - for failures without one."}
         - {name: error_message, in: query, schema: {type: string}, description: "Text that the message of the failure contains."}
+        - {name: error_group, in: query, schema: {type: string}, description: "A group of messages, from a link on the console's page of failures."}
+        - {name: unhandled, in: query, schema: {type: boolean}, description: "Only failed tasks whose failure no parent has handled. false is refused."}
+        - {name: ignore_case, in: query, schema: {type: boolean}, description: "Compares function, key, id_prefix, reason, error_type and error_message in any case."}
         - {name: id_prefix, in: query, schema: {type: string}, description: "The beginning of the ID."}
         - {name: after, in: query, schema: {type: string}, description: "Only the dependents of the task with this ID."}
         - {name: waiting, in: query, schema: {type: boolean}, description: "Only tasks that wait for other tasks or for an answer. false is refused."}

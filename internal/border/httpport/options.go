@@ -105,6 +105,12 @@ var listParameters = []option[pb.ListTasksRequest]{
 	{"reason", func(l *pb.ListTasksRequest, v string) error { l.Filter.Reason = v; return nil }},
 	{"error_type", func(l *pb.ListTasksRequest, v string) error { l.Filter.ErrorType = v; return nil }},
 	{"error_message", func(l *pb.ListTasksRequest, v string) error { l.Filter.ErrorMessage = v; return nil }},
+	{"error_group", func(l *pb.ListTasksRequest, v string) error { l.Filter.ErrorGroup = v; return nil }},
+	{"unhandled", func(l *pb.ListTasksRequest, v string) error { return setTrue(&l.Filter.Unhandled, v) }},
+	{"ignore_case", func(l *pb.ListTasksRequest, v string) (err error) {
+		l.Filter.IgnoreCase, err = parse.Bool(v)
+		return err
+	}},
 	{"id_prefix", func(l *pb.ListTasksRequest, v string) error { l.Filter.IdPrefix = v; return nil }},
 	{"waiting", func(l *pb.ListTasksRequest, v string) error { return setTrue(&l.Filter.Waiting, v) }},
 	{"manual", func(l *pb.ListTasksRequest, v string) error { return setTrue(&l.Filter.Manual, v) }},

@@ -112,6 +112,9 @@ func TestList_EachFilter_Selects(t *testing.T) {
 		{"metadata", "room=a=b", "room=c"}, {"waiting", "", "true"}, {"error_type", "-", "KeyError"}, {"after", "", "x"},
 		{"manual", "", "true"}, {"parent", "", "x"}, {"parent_id", "", "x"}, {"no_parent", "true", "true&manual=true"},
 		{"changed_before", "2200-01-01T00:00:00+01:00", "2020-01-01"}, {"error_message", "numbers", "NUMBERS"},
+		{"unhandled", "true", "true&state=queued"},
+		{"ignore_case", "true&function=SUM&error_message=NUMBERS", "false&function=SUM"},
+		{"error_group", "", "00000000000000000000000000000000-0"},
 		{"counted_at", "2200-01-01T00:00:00+01:00", "2020-01-01"},
 	} {
 		tried = append(tried, c[0])

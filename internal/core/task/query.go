@@ -47,6 +47,11 @@ type Query struct {
 	Manual bool
 	// Visible selects by the caller's rights where Owner can't. No index serves it.
 	Visible func(*Record) bool
+	// Conditions are further tests of a record as a listing has it. No index serves them.
+	Conditions []func(*Record) bool
+	// Unhandled leaves out the children whose failures were handled. Stores and Matches ignore it; package api reads the
+	// ancestors.
+	Unhandled bool
 	// Metadata are pairs that the task must have; it may have others.
 	Metadata map[string]string
 	// KeptAt leaves out the finished tasks whose ForgetAt is not after it, which a store may still have.
@@ -69,7 +74,7 @@ func (q *Query) Matches(r *Record) bool {
 		(q.Worker == "" || q.Worker == r.lastWorker()) &&
 		(q.Reason == "" || q.Reason == r.Reason()) &&
 		(q.ErrorType == "" || q.ErrorType == r.ErrorType()) &&
-		(q.ErrorMessage == "" || strings.Contains(r.errorMessage(), q.ErrorMessage)) &&
+		(q.ErrorMessage == "" || strings.Contains(r.ErrorMessage(), q.ErrorMessage)) &&
 		(!q.Waiting || r.Waiting() || r.AwaitsChildren() || r.Manual() && r.State == Scheduled) &&
 		(q.Parent == "" || q.Parent == r.ParentID() && (q.ParentTask == nil || r.Parent().Is(q.ParentTask))) &&
 		(!q.NoParent || r.Parent() == nil) &&
@@ -79,7 +84,17 @@ func (q *Query) Matches(r *Record) bool {
 		(q.ChangedBefore.IsZero() || r.Changed().Before(q.ChangedBefore)) &&
 		q.matchedWhenCounted(r) &&
 		(q.EnqueuedFrom.IsZero() || !r.Enqueued.Before(q.EnqueuedFrom)) &&
-		(q.EnqueuedBefore.IsZero() || r.Enqueued.Before(q.EnqueuedBefore))
+		(q.EnqueuedBefore.IsZero() || r.Enqueued.Before(q.EnqueuedBefore)) &&
+		q.meetsConditions(r)
+}
+
+func (q *Query) meetsConditions(r *Record) bool {
+	for _, meets := range q.Conditions {
+		if !meets(r) {
+			return false
+		}
+	}
+	return true
 }
 
 // SelectsByFailure reports whether the query has a condition that only failed, cancelled and expired tasks meet.
@@ -114,7 +129,8 @@ func (r *Record) lastWorker() string {
 	return ""
 }
 
-func (r *Record) errorMessage() string {
+// ErrorMessage returns the message of the failure that ended a task, or "".
+func (r *Record) ErrorMessage() string {
 	if r.Outcome.Failure == nil || !RetryableStates.Has(r.State) {
 		return ""
 	}

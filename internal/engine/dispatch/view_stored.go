@@ -19,6 +19,19 @@ func (d *Dispatcher) Previews(ctx context.Context, ids []string) (map[string][]b
 	return found, nil
 }
 
+// ListedTasks returns those of the tasks that the store has, in any order and with the fields of a listing. ids must not
+// contain duplicates. The error is a *StoreError.
+func (d *Dispatcher) ListedTasks(ctx context.Context, ids []string) ([]task.Record, error) {
+	if len(ids) == 0 {
+		return nil, nil
+	}
+	found, err := d.lookups.GetMany(ctx, ids)
+	if err != nil {
+		return nil, &StoreError{err}
+	}
+	return found, nil
+}
+
 // StoredSaves returns the part of a task's Saves that q selects, up to any damage, and with at most so many bytes of
 // values. The error is a *StoreError.
 func (d *Dispatcher) StoredSaves(ctx context.Context, q task.NoteQuery, valueBytes int) (*task.Saves, error) {

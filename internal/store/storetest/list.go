@@ -153,6 +153,8 @@ func listSearches(t T, b Backend) {
 		search(task.Query{ErrorMessage: "hy"}, "order-1") // not the succeeded task, whose record has that text too
 		search(task.Query{ErrorMessage: "X"}, "order-2")
 		search(task.Query{ErrorMessage: "WHY"})
+		isWhy := func(r *task.Record) bool { return r.ErrorMessage() == "why" }
+		search(task.Query{Conditions: []func(*task.Record) bool{isWhy}}, "order-1")
 		search(task.Query{ErrorMessage: "mm"}) // of an attempt
 		search(task.Query{ErrorMessage: "why", State: task.Queued})
 		search(task.Query{Worker: "w@10.0.0.1:9"}, "order.1")

@@ -1124,7 +1124,7 @@ class Task(_message.Message):
     def __init__(self, task_id: _Optional[str] = ..., function: _Optional[str] = ..., state: _Optional[_Union[TaskState, str]] = ..., priority: _Optional[int] = ..., enqueue_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., run_at: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., expire_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., finish_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., forget_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., max_attempts: _Optional[int] = ..., failed_attempts: _Optional[int] = ..., lost_attempts: _Optional[int] = ..., attempts: _Optional[_Iterable[_Union[Attempt, _Mapping]]] = ..., metadata: _Optional[_Mapping[str, str]] = ..., payload: _Optional[bytes] = ..., result: _Optional[bytes] = ..., result_json_string: bool = ..., failure: _Optional[_Union[Failure, _Mapping]] = ..., owner: _Optional[str] = ..., content_withheld: bool = ..., payload_blob: _Optional[_Union[_payload_pb2.Blob, _Mapping]] = ..., result_blob: _Optional[_Union[_payload_pb2.Blob, _Mapping]] = ..., key: _Optional[str] = ..., on_finish: _Optional[_Union[Callback, _Mapping]] = ..., callback_task_id: _Optional[str] = ..., waiting: _Optional[_Union[Waiting, _Mapping]] = ..., progress: _Optional[_Union[TaskProgress, _Mapping]] = ..., after: _Optional[_Union[After, _Mapping]] = ..., after_count: _Optional[int] = ..., cause: _Optional[_Union[Cause, _Mapping]] = ..., no_retry: _Optional[_Union[NoRetry, str]] = ..., manual: bool = ..., parent_id: _Optional[str] = ..., child_name: _Optional[str] = ..., detached: bool = ..., children: _Optional[_Iterable[_Union[StateCount, _Mapping]]] = ..., steps: _Optional[_Iterable[_Union[TaskStep, _Mapping]]] = ..., has_saves: bool = ..., attempt: _Optional[int] = ..., start_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., payload_preview: _Optional[bytes] = ..., signals: _Optional[_Iterable[_Union[TaskSignal, _Mapping]]] = ..., unread_signals: _Optional[int] = ..., awaited_signals: _Optional[_Iterable[str]] = ..., clean_up: bool = ..., running_step: _Optional[_Union[StepTry, _Mapping]] = ..., failed_steps: _Optional[_Iterable[_Union[FailedStep, _Mapping]]] = ..., begun_again: _Optional[int] = ..., begin_again_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., unique: _Optional[str] = ..., unique_until_start: bool = ..., step_backoff: bool = ..., submitted: bool = ...) -> None: ...
 
 class TaskFilter(_message.Message):
-    __slots__ = ["after", "changed_before", "counted_at", "enqueued_before", "enqueued_from", "error_message", "error_type", "function", "id_prefix", "key", "manual", "metadata", "no_parent", "owner", "parent_id", "reason", "state", "waiting", "worker_id"]
+    __slots__ = ["after", "changed_before", "counted_at", "enqueued_before", "enqueued_from", "error_group", "error_message", "error_type", "function", "id_prefix", "ignore_case", "key", "manual", "metadata", "no_parent", "owner", "parent_id", "reason", "state", "unhandled", "waiting", "worker_id"]
     class MetadataEntry(_message.Message):
         __slots__ = ["key", "value"]
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -1137,10 +1137,12 @@ class TaskFilter(_message.Message):
     COUNTED_AT_FIELD_NUMBER: _ClassVar[int]
     ENQUEUED_BEFORE_FIELD_NUMBER: _ClassVar[int]
     ENQUEUED_FROM_FIELD_NUMBER: _ClassVar[int]
+    ERROR_GROUP_FIELD_NUMBER: _ClassVar[int]
     ERROR_MESSAGE_FIELD_NUMBER: _ClassVar[int]
     ERROR_TYPE_FIELD_NUMBER: _ClassVar[int]
     FUNCTION_FIELD_NUMBER: _ClassVar[int]
     ID_PREFIX_FIELD_NUMBER: _ClassVar[int]
+    IGNORE_CASE_FIELD_NUMBER: _ClassVar[int]
     KEY_FIELD_NUMBER: _ClassVar[int]
     MANUAL_FIELD_NUMBER: _ClassVar[int]
     METADATA_FIELD_NUMBER: _ClassVar[int]
@@ -1149,6 +1151,7 @@ class TaskFilter(_message.Message):
     PARENT_ID_FIELD_NUMBER: _ClassVar[int]
     REASON_FIELD_NUMBER: _ClassVar[int]
     STATE_FIELD_NUMBER: _ClassVar[int]
+    UNHANDLED_FIELD_NUMBER: _ClassVar[int]
     WAITING_FIELD_NUMBER: _ClassVar[int]
     WORKER_ID_FIELD_NUMBER: _ClassVar[int]
     after: str
@@ -1156,10 +1159,12 @@ class TaskFilter(_message.Message):
     counted_at: _timestamp_pb2.Timestamp
     enqueued_before: _timestamp_pb2.Timestamp
     enqueued_from: _timestamp_pb2.Timestamp
+    error_group: str
     error_message: str
     error_type: str
     function: str
     id_prefix: str
+    ignore_case: bool
     key: str
     manual: bool
     metadata: _containers.ScalarMap[str, str]
@@ -1168,9 +1173,10 @@ class TaskFilter(_message.Message):
     parent_id: str
     reason: str
     state: TaskState
+    unhandled: bool
     waiting: bool
     worker_id: str
-    def __init__(self, state: _Optional[_Union[TaskState, str]] = ..., function: _Optional[str] = ..., owner: _Optional[str] = ..., worker_id: _Optional[str] = ..., reason: _Optional[str] = ..., id_prefix: _Optional[str] = ..., enqueued_from: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., enqueued_before: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., metadata: _Optional[_Mapping[str, str]] = ..., waiting: bool = ..., key: _Optional[str] = ..., error_type: _Optional[str] = ..., after: _Optional[str] = ..., parent_id: _Optional[str] = ..., no_parent: bool = ..., manual: bool = ..., changed_before: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., error_message: _Optional[str] = ..., counted_at: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ...) -> None: ...
+    def __init__(self, state: _Optional[_Union[TaskState, str]] = ..., function: _Optional[str] = ..., owner: _Optional[str] = ..., worker_id: _Optional[str] = ..., reason: _Optional[str] = ..., id_prefix: _Optional[str] = ..., enqueued_from: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., enqueued_before: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., metadata: _Optional[_Mapping[str, str]] = ..., waiting: bool = ..., key: _Optional[str] = ..., error_type: _Optional[str] = ..., after: _Optional[str] = ..., parent_id: _Optional[str] = ..., no_parent: bool = ..., manual: bool = ..., changed_before: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., error_message: _Optional[str] = ..., counted_at: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., unhandled: bool = ..., error_group: _Optional[str] = ..., ignore_case: bool = ...) -> None: ...
 
 class TaskProgress(_message.Message):
     __slots__ = ["message", "percent"]

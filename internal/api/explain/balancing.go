@@ -23,9 +23,11 @@ func explainBalancing(x *dispatch.Explanation) (says []string) {
 	}
 	switch {
 	case b.WaitLeft > 0:
-		say("Unless it starts within %s, it expires: its function has a max-wait of %v.", timespan.Rounded(b.WaitLeft), b.MaxWait)
+		say("Unless it starts within %s, it expires: its function has a max-wait of %s.",
+			timespan.Rounded(b.WaitLeft), timespan.Exact(b.MaxWait))
 	case b.MaxWait > 0 && r.State == task.Queued:
-		say("Its function's max-wait of %v does not apply: that ends only calls that have had no attempt.", b.MaxWait)
+		say("Its function's max-wait of %s does not apply: that ends only calls that have had no attempt.",
+			timespan.Exact(b.MaxWait))
 	}
 	return says
 }

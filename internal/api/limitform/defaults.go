@@ -8,6 +8,7 @@ import (
 
 	"reparto/internal/core/task"
 	"reparto/internal/text/parse"
+	"reparto/internal/text/timespan"
 )
 
 // DefaultPrefix begins the names of the Fields that are defaults for tasks, and no limits.
@@ -28,7 +29,7 @@ func duration(name, usage string, at func(*task.FunctionLimits) *time.Duration) 
 			if *at(l) == 0 {
 				return ""
 			}
-			return at(l).String()
+			return timespan.Exact(*at(l))
 		},
 		Set: func(l *task.FunctionLimits, text string) (err error) {
 			if *at(l), err = parse.Duration(cmp.Or(strings.TrimSpace(text), "0")); err != nil {

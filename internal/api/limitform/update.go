@@ -3,6 +3,8 @@ package limitform
 import (
 	"cmp"
 	"fmt"
+	"regexp"
+	"slices"
 	"strings"
 
 	"google.golang.org/protobuf/reflect/protoreflect"
@@ -71,6 +73,24 @@ func updateRate(present, given *pb.Rate) *pb.Rate {
 // more than its dashes.
 var wireNames = map[string]string{
 	"burst": "rate.burst", "key-burst": "key_rate.burst", "key-burst-for": "key_rate_for", "key-weight": "key_weights",
+}
+
+// contractName matches a word that may be the name of a field of the contract, or a quoted value.
+var contractName = regexp.MustCompile(`"(?:[^"\\]|\\.)*"|[a-z]+(?:_[a-z]+)+`)
+
+// WithKeys returns a text with the Key of each Field in place of its name in the contract, such as max-running for
+// max_running.
+func WithKeys(text string) string {
+	return contractName.ReplaceAllStringFunc(text, func(word string) string {
+		name := strings.ReplaceAll(word, "_", "-")
+		if word == wireNames["key-weight"] {
+			name = "key-weight"
+		}
+		if i := slices.IndexFunc(Fields, func(f Field) bool { return f.Name == name }); i >= 0 {
+			return Fields[i].Key()
+		}
+		return word
+	})
 }
 
 // ToUpdate returns the request that gives the Fields with these names their values in l, and changes no other limit.

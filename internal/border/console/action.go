@@ -96,6 +96,9 @@ func (c *Console) once(a *action, id formID, do func(*action) (outcome, error)) 
 		return outcome{}, err
 	}
 	result, err := do(a)
+	if status.Code(err) == codes.FailedPrecondition && errors.Is(a.checkShown(), errOutdated) {
+		return result, errOutdated // a call from elsewhere came between the comparison and the change
+	}
 	if err == nil && a.r.PostFormValue("ticket") != "" {
 		c.receipts.add(id, result)
 	}
@@ -124,11 +127,15 @@ func (c *Console) answerForm(w http.ResponseWriter, p *page, s subject, result o
 	case err == nil:
 		redirectWith(w, p.r, result.next, result.notice)
 	case errors.Is(err, errOutdated):
-		redirectWith(w, p.r, s.page, notice{Text: fmt.Sprintf(p.T["Outdated"], s.describe(p.locale)), Warns: true})
+		c.answerConflict(w, p, s, "Outdated", s.page)
 	case errors.Is(err, errGone):
-		redirectWith(w, p.r, s.list, notice{Text: fmt.Sprintf(p.T["Gone"], s.describe(p.locale)), Warns: true})
+		c.answerConflict(w, p, s, "Gone", s.list)
 	case errors.As(err, &wrong):
-		c.showAgain(w, p.r, s, wrong)
+		rejected := &rejectedForm{subject: s.name, typed: p.r.PostForm, fieldError: wrong}
+		if wrong.field == "" {
+			rejected.notice = notice{Text: clean(wrong.problem), Warns: true}
+		}
+		c.showAgain(w, p.r, back(p.r, s.page), rejected)
 	default:
 		p.Notice = result.notice
 		p.fail(w, err)
@@ -158,7 +165,7 @@ func logged(form url.Values) string {
 	delete(form, "answer")
 	delete(form, "options") // they may have the metadata of a callback
 	maps.DeleteFunc(form, func(name string, _ []string) bool {
-		return slices.Contains(carriedFields, name) || strings.HasPrefix(name, "shown-")
+		return slices.Contains(carriedFields, name) || strings.HasPrefix(name, originalPrefix)
 	})
 	if pairs, ok := form["metadata"]; ok {
 		form.Set("metadata", fmt.Sprintf("%d bytes", len(strings.Join(pairs, ""))))

@@ -169,17 +169,6 @@ func TestSignal_CopyReachesAnotherBalancer_SendsOne(t *testing.T) {
 	}
 }
 
-func TestLimits_AnotherOperatorHasSetOthers_TheirsStay(t *testing.T) {
-	s := open(t, memory.New(), nil)
-	mine, theirs := s.form("limits?name=f", "limits"), s.form("limits?name=f", "limits")
-	theirs.send("max-running", "3")
-	_, _, page := mine.send("rate", "5/s")
-	shows(t, page, nothingDone+" The function f had changed")
-	if !strings.Contains(page, `name="max-running" value="3"`) || strings.Contains(page, `value="5/s"`) {
-		t.Errorf("the form is %s", page)
-	}
-}
-
 func TestLimitGroups_EveryField_IsInOne(t *testing.T) {
 	var grouped, all []string
 	for _, g := range limitGroups {

@@ -1,8 +1,10 @@
 package console
 
 import (
+	"cmp"
 	"net"
 	"net/http"
+	"strconv"
 	"strings"
 
 	"reparto/internal/text/loopback"
@@ -17,10 +19,26 @@ const (
 	localCookie  = "reparto"
 )
 
+// cookieName returns the name of a cookie for the port at which the browser has reached the console. Browsers send a
+// host's cookies to all its ports, so two consoles would otherwise replace each other's.
+func cookieName(r *http.Request, name string) string {
+	host, _, _ := strings.Cut(cmp.Or(r.Header.Get("X-Forwarded-Host"), r.Host), ",")
+	_, port, _ := net.SplitHostPort(strings.TrimSpace(host))
+	if _, err := strconv.ParseUint(port, 10, 16); err != nil {
+		return name
+	}
+	return name + "-" + port
+}
+
+// usesTLS reports whether the browser sent a request by TLS, to the balancer or to a proxy.
+func usesTLS(r *http.Request) bool {
+	return r.TLS != nil || r.Header.Get("X-Forwarded-Proto") == "https"
+}
+
 // isLocal reports whether the browser sent a request without TLS to its own machine. A proxy
 // that ends TLS may name localhost too, but the origin of a form then has https.
 func isLocal(r *http.Request) bool {
-	if r.TLS != nil || r.Header.Get("X-Forwarded-Proto") == "https" || strings.HasPrefix(r.Header.Get("Origin"), "https:") {
+	if usesTLS(r) || strings.HasPrefix(r.Header.Get("Origin"), "https:") {
 		return false
 	}
 	host, _, err := net.SplitHostPort(r.Host)
@@ -33,10 +51,10 @@ func isLocal(r *http.Request) bool {
 
 // sessionID returns the value of the cookie; empty if the request has none.
 func sessionID(r *http.Request) string {
-	if sent, err := r.Cookie(localCookie); err == nil && isLocal(r) {
+	if sent, err := r.Cookie(cookieName(r, localCookie)); err == nil && isLocal(r) {
 		return sent.Value
 	}
-	if sent, err := r.Cookie(secureCookie); err == nil {
+	if sent, err := r.Cookie(cookieName(r, secureCookie)); err == nil {
 		return sent.Value
 	}
 	return ""
@@ -48,5 +66,6 @@ func setCookie(w http.ResponseWriter, r *http.Request, id string, seconds int) {
 	if isLocal(r) {
 		c.Name, c.Path, c.Secure = localCookie, "/console/", false
 	}
+	c.Name = cookieName(r, c.Name)
 	http.SetCookie(w, c)
 }

@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
+
+	pb "reparto/gen/reparto/v1"
 )
 
 // shownGroups is how many groups of failures a page shows.
@@ -41,6 +43,9 @@ func cause(reason, errorType string) string {
 	}
 	return short(reason, 128) + " · " + short(errorType, 128)
 }
+
+// messageOf returns the message of a failure for a place beside its cause.
+func messageOf(f *pb.Failure) string { return withoutType(f.GetMessage(), f.GetErrorType()) }
 
 // withoutType returns a message for a place beside the type of its error. Those of Python begin with that type.
 func withoutType(message, errorType string) string {

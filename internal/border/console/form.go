@@ -29,7 +29,7 @@ func (d *pageData) Shown(version string) template.HTML {
 	return template.HTML(fmt.Sprintf(fields, d.ticket, escape(version), escape(d.Path)))
 }
 
-// fieldError is a wrong value in a field that users fill in.
+// fieldError is a wrong value in a field that users fill in. Without a field, it concerns the form as a whole.
 type fieldError struct{ field, problem string }
 
 func (e *fieldError) Error() string { return e.field + ": " + e.problem }
@@ -64,21 +64,29 @@ func reasonOf(err error) reason.Reason {
 	return ""
 }
 
-// rejectedForm is a form with a wrong value, which its page shows again.
+// rejectedForm is a form with a wrong value or an outdated subject, which its page shows again.
 type rejectedForm struct {
 	subject string // its name
 	typed   url.Values
 	*fieldError
+	notice     notice // empty: the usual one for a wrong value
+	isOutdated bool
+}
+
+func (r *rejectedForm) status() int {
+	if r.isOutdated {
+		return http.StatusConflict
+	}
+	return http.StatusBadRequest
 }
 
 type rejectedKey struct{}
 
-// showAgain answers a form with the page that it came from. That page has what the user typed, and the error.
-func (c *Console) showAgain(w http.ResponseWriter, r *http.Request, s subject, wrong *fieldError) {
-	rejected := &rejectedForm{s.name, r.PostForm, wrong}
+// showAgain answers a form with a page that has what the user typed. path must be valid.
+func (c *Console) showAgain(w http.ResponseWriter, r *http.Request, path string, rejected *rejectedForm) {
 	get := r.Clone(context.WithValue(r.Context(), rejectedKey{}, rejected))
 	get.Method, get.Form, get.PostForm, get.Body = http.MethodGet, nil, nil, http.NoBody
-	get.URL, _ = url.Parse(back(r, s.page)) // back has parsed it
+	get.URL, _ = url.Parse(path)
 	c.routes.ServeHTTP(w, get)
 }
 
@@ -88,13 +96,17 @@ func rejectedOf(r *http.Request) *rejectedForm {
 	return rejected
 }
 
-// formField is a field of a form in a template. The template "wrong" shows its Problem.
-type formField struct{ Value, Problem string }
+// formField is a field of a form in a template. The template "wrong" shows its Problem, and its Conflict with the
+// change of another operator.
+type formField struct{ Value, Problem, Conflict string }
 
 // Field returns a field of the form about the subject with this name. Unless that form was rejected, it has value.
 func (d *pageData) Field(subject, name, value string) formField {
 	if d.rejected == nil || d.rejected.subject != subject || !d.rejected.typed.Has(name) {
 		return formField{Value: value}
+	}
+	if d.rejected.isOutdated {
+		return d.rejected.merge(d.locale, name, value)
 	}
 	f := formField{Value: d.rejected.typed.Get(name)}
 	if d.rejected.field == name {

@@ -2,10 +2,13 @@ package console
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"net/url"
 	"slices"
 	"strings"
+
+	"google.golang.org/grpc/status"
 
 	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
@@ -113,6 +116,9 @@ func (lc locale) limitGroups(l *task.FunctionLimits) []limitGroup {
 				f.Choices = append([]string{""}, f.Choices...)
 			}
 			field := limitField{f.Name, f.Key(), lc.T[limitLabels[f.Name]], f.Get(l), f.Choices, f.Lines}
+			if field.Value == "" && len(f.Choices) > 0 { // as the browser will send it
+				field.Value = f.Choices[0]
+			}
 			groups[i].Fields = append(groups[i].Fields, field)
 		}
 	}
@@ -134,29 +140,73 @@ func (a *action) setLimits() (outcome, error) {
 		return outcome{}, err
 	}
 	limits := limitform.ToRequest(&l)
-	if l.OnLimit == task.KeepLatest && a.r.PostFormValue("scope") == "balancer" {
+	if limits != nil && a.namesScope() && l.Scope == task.ScopeBalancer {
 		limits.Scope = pb.Scope_SCOPE_BALANCER
 	}
 	req := &pb.SetFunctionLimitsRequest{Function: a.subject.name, Limits: limits}
-	if _, err := a.api.admin.SetFunctionLimits(a.r.Context(), req); err != nil {
-		return outcome{}, atFieldOf(map[reason.Reason]string{reason.Limits: "scope"}, err) // the rest was checked
+	_, err = a.api.admin.SetFunctionLimits(a.r.Context(), req)
+	if reasonOf(err) == reason.Limits {
+		return outcome{}, limitError(a.refusedField(&l, err), err)
+	}
+	if err != nil {
+		return outcome{}, err
 	}
 	return a.done("HasSetLimits"), nil
 }
 
-// typedLimits reads the form. If the limits are invalid as a whole, the error is that of the field from which on they
-// have been invalid.
-func (rq request) typedLimits() (task.FunctionLimits, error) {
-	l, firstInvalid := limitform.FromWire(nil), ""
+func (rq request) namesScope() bool { return strings.TrimSpace(rq.r.PostFormValue("scope")) != "" }
+
+// typedLimits reads the form. If the limits are invalid as a whole, the error is that of the field with which it has
+// appeared.
+func (a *action) typedLimits() (task.FunctionLimits, error) {
+	l := limitform.FromWire(nil)
+	var cause string
+	var invalid error
 	for _, f := range limitform.Fields {
-		if err := f.Set(&l, strings.TrimSpace(rq.r.PostFormValue(f.Name))); err != nil {
+		if err := f.Set(&l, strings.TrimSpace(a.r.PostFormValue(f.Name))); err != nil {
 			return l, atField(f.Name, err)
 		}
-		if l.Check() == nil {
-			firstInvalid = ""
-		} else if firstInvalid == "" {
-			firstInvalid = f.Name
+		err := limitform.Check(a.subject.name, &l)
+		if fmt.Sprint(err) != fmt.Sprint(invalid) {
+			cause, invalid = f.Name, err
 		}
 	}
-	return l, atField(firstInvalid, l.Check())
+	switch {
+	case task.CheckFunction(a.subject.name) != nil: // that is no field, so the balancer's refusal gets its own page
+		return l, nil
+	case invalid != nil:
+		return l, limitError(cause, invalid)
+	case a.namesScope():
+		return l, limitError("scope", limitform.CheckGivenScope(&l))
+	}
+	return l, nil
+}
+
+// refusedField returns the field that the balancer has refused although typedLimits accepts it, or "". Only the balancer
+// knows its longest retention, and whether it is in a cluster. It checks them in that order.
+func (a *action) refusedField(l *task.FunctionLimits, refusal error) string {
+	missingScope := limitform.CheckMissingScope(l)
+	switch {
+	case missingScope != nil && strings.HasSuffix(status.Convert(refusal).Message(), problemOf(missingScope)):
+		return "scope"
+	case l.Defaults.Retention > 0:
+		return limitform.DefaultPrefix + "retention"
+	}
+	return ""
+}
+
+// problemOf returns the text of an error without the name of a request's field.
+func problemOf(err error) string {
+	if invalid, ok := errors.AsType[*task.InvalidError](err); ok {
+		return invalid.Problem
+	}
+	return status.Convert(err).Message()
+}
+
+// limitError is atField for an error about limits, which names them as the contract does.
+func limitError(field string, err error) error {
+	if err == nil {
+		return nil
+	}
+	return &fieldError{field, limitform.WithKeys(problemOf(err))}
 }

@@ -2,6 +2,8 @@ package console
 
 import (
 	"net/http"
+	"net/url"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -49,5 +51,51 @@ func TestLimits_Form_SetsThemForAdministrators(t *testing.T) {
 	}
 	if _, _, text := s.get("limits?name=sum"); !strings.Contains(text, `value="50/s" readonly`) || strings.Contains(text, "Set limits") {
 		t.Errorf("an observer's page:\n%s", text)
+	}
+}
+
+func TestLimits_WrongValue_MarksItsFieldAndStoresNothing(t *testing.T) {
+	s := open(t, memory.New(), nil)
+	for _, c := range []struct{ function, typed, field, text string }{
+		{"f", "scope=balancer&key-order=strict", "scope", "key-order and key-debounce hold for the whole cluster"},
+		{"f", "scope=balancer&key-debounce=1s", "scope", "and scope is balancer"},
+		{"f", "scope=balancer&on-limit=keep-first", "scope", "and scope is balancer"},
+		{"f", "default-retention=3000d", "default-retention", "default-retention is 3000d; give at most"},
+		{"f", "on-limit=keep-latest&default-retention=3000d", "default-retention", "--max-retention"},
+		{"f", "max-wait=14d", "max-wait", "max-wait is 14d"},
+		{"f", "rate=1/48h&admit=all&key-max-running=-1", "key-max-running", "key-max-running is -1"},
+		{"/a.B/C", "key-order=strict", "key-order", "need tasks that are stored"},
+	} {
+		typed, _ := url.ParseQuery(c.typed)
+		typed.Set("function", c.function)
+		code, _, page := s.send("limits", typed)
+		marked := regexp.MustCompile(`name="([^"]*)"[^>]* aria-invalid`).FindStringSubmatch(page)
+		if shows(t, page, c.text); code != http.StatusBadRequest || marked == nil || marked[1] != c.field {
+			t.Errorf("%s: status %d, and the marked field is %q", c.typed, code, marked)
+		}
+		if stored, _ := s.backend.FunctionLimits(c.function); !stored.IsZero() {
+			t.Errorf("%s has stored %+v", c.typed, stored)
+		}
+	}
+	for _, typed := range [][]string{{"scope", "balancer"}, {"scope", "balancer", "rate", "1/s"}} {
+		_, _, page := s.post("limits", append(typed, "function", "f")...)
+		shows(t, page, "You have set the limits")
+	}
+}
+
+func TestLimits_PatternsAndPeriods_ReadAsAtTheCommandLine(t *testing.T) {
+	s := open(t, memory.New(), nil)
+	s.attachWorker("f")
+	_, _, page := s.post("limits", "function", "f", "key-rate", "5/s", "key-rate-for", "a*=1/s",
+		"key-max-running-for", "b*=2", "default-retention", "336h", "default-attempt-timeout", "120s")
+	if got := s.fieldsOfForm(page, "limits").Get("default-retention"); got != "14d" {
+		t.Errorf("the form has the retention %q", got)
+	}
+	_, _, page = s.get("function?name=f")
+	shows(t, page, "key-max-running b*=2 key-rate 5/s, a*=1/s", "default-attempt-timeout 2m default-retention 14d", "!-for")
+	for value, want := range map[string]string{"336h0m0s": "14d", "1m30s": "1m30s", "0": "0", "60m": "60m"} {
+		if got := settingValue(value); got != want {
+			t.Errorf("the setting %s reads %s", value, got)
+		}
 	}
 }

@@ -72,7 +72,7 @@ func sentFields(form *html.Node) url.Values {
 	sent := url.Values{}
 	for n := range form.Descendants() {
 		name, _ := attribute(n, "name")
-		value, _ := attribute(n, "value")
+		value, hasValue := attribute(n, "value")
 		kind, _ := attribute(n, "type")
 		_, checked := attribute(n, "checked")
 		_, selected := attribute(n, "selected")
@@ -84,6 +84,9 @@ func sentFields(form *html.Node) url.Values {
 			sent.Add(name, strings.ReplaceAll(textOf(n), "\n", "\r\n"))
 		case n.Data == "option" && selected:
 			name, _ = attribute(n.Parent, "name")
+			if !hasValue {
+				value = textOf(n)
+			}
 			sent.Add(name, value)
 		}
 	}

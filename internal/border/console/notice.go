@@ -37,7 +37,7 @@ func redirectWith(w http.ResponseWriter, r *http.Request, to string, n notice) {
 
 // takeNotice returns the notice that a browser has for its next page, and makes the browser forget it.
 func takeNotice(w http.ResponseWriter, r *http.Request) notice {
-	sent, err := r.Cookie(noticeCookie)
+	sent, err := r.Cookie(cookieName(r, noticeCookie))
 	if err != nil || !isActivity(r) {
 		return notice{}
 	}
@@ -52,7 +52,7 @@ func takeNotice(w http.ResponseWriter, r *http.Request) notice {
 
 func setNoticeCookie(w http.ResponseWriter, r *http.Request, value string, seconds int) {
 	http.SetCookie(w, &http.Cookie{
-		Name: noticeCookie, Value: value, Path: mountOf(r).at(root), MaxAge: seconds,
+		Name: cookieName(r, noticeCookie), Value: value, Path: mountOf(r).at(root), MaxAge: seconds,
 		HttpOnly: true, SameSite: http.SameSiteLaxMode,
 	})
 }

@@ -4,8 +4,10 @@ import (
 	"cmp"
 	"fmt"
 	"strings"
+	"time"
 
 	pb "reparto/gen/reparto/v1"
+	"reparto/internal/text/timespan"
 )
 
 // tablesData is the data of the template "table".
@@ -66,9 +68,17 @@ func (p *page) settings() (any, error) {
 	}
 	settings := tableData{Title: p.T["Settings"], Empty: p.T["NoSettings"], Head: p.head("Setting", "Value", "Source")}
 	for _, s := range resp.Settings {
-		settings.Rows = append(settings.Rows, []any{s.Name, clean(s.Value), cmp.Or(p.T[s.Source], s.Source)})
+		settings.Rows = append(settings.Rows, []any{s.Name, settingValue(s.Value), cmp.Or(p.T[s.Source], s.Source)})
 	}
 	return tablesData{Tables: []tableData{principals, settings}}, nil
+}
+
+// settingValue returns the value of a setting. A duration reads as users write it, such as 14d for 336h0m0s.
+func settingValue(value string) string {
+	if d, err := time.ParseDuration(value); err == nil && d.String() == value {
+		return timespan.Exact(d)
+	}
+	return clean(value)
 }
 
 func (lc locale) otherRights(who *pb.Principal) string {

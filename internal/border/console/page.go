@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
 )
 
@@ -74,11 +75,15 @@ type rights struct{ Administer, Observe, Submit, Answer bool }
 // newPage returns a page with what is known without a call of the balancer.
 func (c *Console) newPage(r *http.Request) *page {
 	lang := language(r)
-	return &page{c: c, request: request{r}, pageData: pageData{
+	p := &page{c: c, request: request{r}, pageData: pageData{
 		locale: locale{Lang: lang, T: translations[lang]}, Path: r.URL.RequestURI(),
 		Balancer: c.o.Balancer, HasSession: sessionID(r) != "", BySignOn: bySignOn(r),
 		ticket: uuid.NewV7().String(), rejected: rejectedOf(r),
 	}}
+	if p.rejected != nil {
+		p.Notice = p.rejected.notice
+	}
+	return p
 }
 
 // open returns the page for a request, without its data.
@@ -100,6 +105,9 @@ func (c *Console) open(r *http.Request) (*page, error) {
 	if who := info.Caller; who != nil {
 		p.May = rights{Administer: who.Administer, Observe: who.Observe, Submit: len(who.Submit) > 0, Answer: len(who.Answer) > 0}
 	}
+	if !p.May.Observe {
+		p.T = limitedTranslations[p.Lang]
+	}
 	return p, nil
 }
 
@@ -120,7 +128,7 @@ func (c *Console) page(path string, v view) {
 		}
 		if p.rejected != nil { // updates would ask for the address of the form
 			p.Live, p.Notice = false, cmp.Or(p.Notice, notice{Text: p.T["CorrectField"], Warns: true})
-			p.write(w, http.StatusBadRequest, v.template)
+			p.write(w, p.rejected.status(), v.template)
 			return
 		}
 		p.write(w, http.StatusOK, v.template)
@@ -187,5 +195,10 @@ func (p *page) fail(w http.ResponseWriter, err error) {
 	}
 	p.Scope = nil
 	p.Title, p.Live, p.Data = p.T["DidNotWork"], false, clean(st.Message())
+	if reasonOf(err) == reason.TaskNotFound {
+		p.Data = p.T["NoSuchTask"]
+		p.write(w, code, "ownError")
+		return
+	}
 	p.write(w, code, "error")
 }

@@ -56,11 +56,15 @@ func settingsOf(wire *pb.FunctionLimits) (all []named) {
 	for _, field := range limitform.Fields {
 		value := field.Get(&limits)
 		isDefault := value == "" || len(field.Choices) > 0 && value == field.Choices[0]
+		value = short(strings.ReplaceAll(value, "\n", ", "), 60)
 		switch {
 		case field.Name == "balance" && isDefault:
-			all = append(all, named{field.Name, field.Choices[0]})
-		case !isDefault:
-			all = append(all, named{field.Name, short(strings.ReplaceAll(value, "\n", ", "), 60)})
+			all = append(all, named{field.Key(), field.Choices[0]})
+		case isDefault:
+		case len(all) > 0 && all[len(all)-1].Name == field.Key(): // the patterns of the limit before
+			all[len(all)-1].Value += ", " + value
+		default:
+			all = append(all, named{field.Key(), value})
 		}
 	}
 	return all
@@ -184,7 +188,7 @@ func (lc locale) recentError(e *pb.RecentError) recentError {
 	if e == nil {
 		return recentError{}
 	}
-	message := strings.TrimPrefix(e.GetMessage(), e.GetErrorType()+": ") // Python's repeat the type
+	message := withoutType(e.GetMessage(), e.GetErrorType())
 	return recentError{
 		Cause: cause(e.GetReason(), e.GetErrorType()), Message: short(message, 200), Worker: e.GetWorkerId(),
 		Ago: fmt.Sprintf(lc.T["Ago"], lc.wholeSeconds(e.GetAgo())),

@@ -180,8 +180,9 @@ func (lc locale) addErrors(row *problemRow, errors []*pb.ProblemError) {
 			continue
 		}
 		failure := lastFailure{
-			Path: taskPath(e.GetTaskId()), Message: cmp.Or(short(last.GetMessage(), 200), e.GetTaskId()), Time: moment(e.GetTime()),
-			Reason: lc.causeOf(&pb.Failure{Reason: last.GetReason(), ErrorType: last.GetErrorType(), Step: e.GetStep()}),
+			Path: taskPath(e.GetTaskId()), Time: moment(e.GetTime()),
+			Message: cmp.Or(short(withoutType(last.GetMessage(), last.GetErrorType()), 200), e.GetTaskId()),
+			Reason:  lc.causeOf(&pb.Failure{Reason: last.GetReason(), ErrorType: last.GetErrorType(), Step: e.GetStep()}),
 		}
 		if e.GetCount() > 0 { // the others may have failed in other steps
 			failure.Count, failure.Reason = lc.number(e.GetCount()), cause(last.GetReason(), last.GetErrorType())

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	pb "reparto/gen/reparto/v1"
+	"reparto/internal/text/timespan"
 )
 
 // scheduleData is a schedule in the templates "schedules" and "schedule".
@@ -88,10 +89,10 @@ func (p *page) describeSchedule(s *pb.Schedule) scheduleData {
 	}
 	when := slices.Clone(s.Cron)
 	if s.Every != nil {
-		when = append(when, fmt.Sprintf(p.T["Every"], s.Every.AsDuration()))
+		when = append(when, fmt.Sprintf(p.T["Every"], timespan.Exact(s.Every.AsDuration())))
 	}
 	if s.Offset != nil { // only with Every
-		when[len(when)-1] += " + " + s.Offset.AsDuration().String()
+		when[len(when)-1] += " + " + timespan.Exact(s.Offset.AsDuration())
 	}
 	d := scheduleData{
 		ID: s.ScheduleId, Function: s.Task.GetFunction(), When: clean(strings.Join(when, "; ")), Zone: zone.String(), State: p.scheduleState(s),

@@ -23,6 +23,8 @@ type subject struct {
 	// version reads the present value of what the form carries in its field "shown". It is nil if the change makes
 	// that comparison itself.
 	version func() (string, error)
+	// hasFields says that the form has fields that its page keeps if the subject has changed; see answerConflict.
+	hasFields bool
 }
 
 func (s subject) describe(lc locale) string {
@@ -94,10 +96,12 @@ func limitsVersion(l *pb.FunctionLimits) string { return digest(l) }
 
 func (a *action) aboutLimits() subject {
 	name := a.r.PostFormValue("function")
-	return subject{word: "TheFunction", name: name, page: limitsPath(name), version: func() (string, error) {
+	s := subject{word: "TheFunction", name: name, page: limitsPath(name), list: limitsPath(name), hasFields: true}
+	s.version = func() (string, error) {
 		resp, err := a.api.admin.GetFunctionLimits(a.r.Context(), &pb.GetFunctionLimitsRequest{Function: name})
 		return limitsVersion(resp.GetLimits()), err
-	}}
+	}
+	return s
 }
 
 // workerVersion changes when a worker begins to drain, and when it or a successor with its ID connects.
@@ -132,6 +136,7 @@ func scheduleVersion(s *pb.Schedule) string {
 func (a *action) aboutSchedule() subject {
 	id := a.r.PostFormValue("id")
 	s := subject{word: "TheSchedule", name: id, page: "/console/schedule?id=" + url.QueryEscape(id), list: "/console/schedules"}
+	s.hasFields = a.r.PathValue("do") == "backfill"
 	s.version = func() (string, error) {
 		resp, err := a.api.schedules.GetSchedule(a.r.Context(), &pb.GetScheduleRequest{ScheduleId: id})
 		if err != nil {

@@ -120,7 +120,7 @@ func (p *page) task() (any, error) {
 		d.State = p.handledState(runs.StateOf(t, p.now()))
 	}
 	if t.Failure != nil {
-		d.Failure, d.NoRetry = &named{p.causeOf(t.Failure), clean(t.Failure.Message)}, p.noRetry(t)
+		d.Failure, d.NoRetry = &named{p.causeOf(t.Failure), clean(messageOf(t.Failure))}, p.noRetry(t)
 	}
 	d.Facts, d.Attempts = append(p.waitFacts(x), p.facts(t)...), p.attempts(t)
 	d.Stack = p.lastStack(d.Attempts)

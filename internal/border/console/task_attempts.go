@@ -29,11 +29,11 @@ func (p *page) attempts(t *pb.Task) (rows []attemptRow) {
 		}
 		return a.GetEndTime().AsTime()
 	}
-	for _, a := range all {
+	for i, a := range all {
 		start, f := a.GetStartTime().AsTime(), a.GetFailure()
 		row := attemptRow{
 			Number: a.GetAttempt(), Worker: a.GetWorkerId(), Started: moment(a.GetStartTime()), Took: p.duration(end(a).Sub(start)), Class: "succeeded",
-			Reason: p.causeOf(f), Message: clean(f.GetMessage()), Stack: clean(f.GetStack()),
+			Reason: p.causeOf(f), Message: clean(messageOf(f)), Stack: clean(f.GetStack()),
 		}
 		switch {
 		case a.GetEndTime() == nil:
@@ -44,6 +44,8 @@ func (p *page) attempts(t *pb.Task) (rows []attemptRow) {
 			row.Reason, row.Message = "", p.T["Suspended"]
 		case f.GetReason() == string(reason.Snoozed):
 			row.Reason, row.Message = "", strings.TrimSuffix(p.T["Snoozed"]+": "+row.Message, ": ")
+		case runs.WasCancelled(f, i == len(all)-1 && hasFailed(t)):
+			row.Class = "cancelled"
 		case f != nil:
 			row.Class = "failed"
 		default:
@@ -53,6 +55,8 @@ func (p *page) attempts(t *pb.Task) (rows []attemptRow) {
 	}
 	return rows
 }
+
+func hasFailed(t *pb.Task) bool { return t.GetState() == pb.TaskState_TASK_STATE_FAILED }
 
 // causeOf formats the reason of a failure, with the type of its error and its step.
 func (lc locale) causeOf(f *pb.Failure) string {
@@ -86,11 +90,13 @@ func (lc locale) attemptCounts(t *pb.Task) string {
 	if all := t.GetAttempts(); len(all) > 0 {
 		made = int(all[len(all)-1].GetAttempt())
 	}
-	var waited, broken int32
-	for _, a := range t.GetAttempts() {
+	var waited, cancelled, broken int32
+	for i, a := range t.GetAttempts() {
 		switch why := reason.Reason(a.GetFailure().GetReason()); {
 		case why == reason.Suspended || why == reason.Snoozed:
 			waited++
+		case runs.WasCancelled(a.GetFailure(), i == len(t.GetAttempts())-1 && hasFailed(t)):
+			cancelled++
 		case a.GetFailure() != nil:
 			broken++
 		}
@@ -99,6 +105,9 @@ func (lc locale) attemptCounts(t *pb.Task) string {
 	text := fmt.Sprintf(lc.T["AttemptsText"], made, failed, t.GetLostAttempts())
 	if waited > 0 {
 		text += " " + fmt.Sprintf(lc.T["AttemptsWaited"], lc.bound(int64(waited), made == len(t.GetAttempts())))
+	}
+	if cancelled > 0 {
+		text += " " + fmt.Sprintf(lc.T["AttemptsCancelled"], lc.bound(int64(cancelled), made == len(t.GetAttempts())))
 	}
 	if t.GetFinishTime() == nil {
 		text += " " + fmt.Sprintf(lc.T["AttemptsLimit"], t.GetMaxAttempts())

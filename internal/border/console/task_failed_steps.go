@@ -41,7 +41,7 @@ func (lc locale) failedSteps(t *pb.Task, mayRetry bool) *failedStepsData {
 	for _, f := range all[earlier:] {
 		d.Rows = append(d.Rows, failedStepRow{
 			Name: f.GetName(), Shown: clean(f.GetName()), ErrorType: clean(f.GetErrorType()),
-			Message: clean(f.GetMessage()), Failed: moment(f.GetFailTime()), Kept: f.GetKept(),
+			Message: clean(withoutType(f.GetMessage(), f.GetErrorType())), Failed: moment(f.GetFailTime()), Kept: f.GetKept(),
 			Tries: lc.counted(int64(f.GetTries()), "OneTry", "SoManyTries"),
 		})
 	}

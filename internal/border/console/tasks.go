@@ -130,7 +130,7 @@ func (cl *clients) search(req *pb.ListTasksRequest, n int, keep func(*pb.Task) b
 func (p *page) taskRow(t *pb.Task, byFinish bool) taskRow {
 	row := taskRow{
 		ID: t.TaskId, Function: t.Function, Name: t.ChildName, Key: t.Key, State: p.stateOf(t), When: p.ago(t.EnqueueTime),
-		Reason: p.causeOf(t.Failure), Message: short(t.Failure.GetMessage(), 200), Payload: preview(t.PayloadPreview),
+		Reason: p.causeOf(t.Failure), Message: short(messageOf(t.Failure), 200), Payload: preview(t.PayloadPreview),
 	}
 	row.Shown = taskVersion(t)
 	if byFinish {

@@ -46,6 +46,7 @@ var (
 	phaseWords = map[runs.Phase]string{
 		runs.ForTasks: "ForTasks", runs.ForTime: "ForTime", runs.ForWorker: "ForWorker", runs.ForAnswer: "ForAnswer", runs.ForRetry: "ForRetry",
 		runs.Suspended: "Suspended", runs.Slept: "SleepRow", runs.Working: "RUNNING", runs.Worked: "Worked", runs.Broke: "Broke",
+		runs.CutShort: "CutShort",
 	}
 	rowWords = map[runs.Kind]string{
 		runs.StepRow: "StepRow", runs.CheckpointRow: "CheckpointRow", runs.SleepRow: "SleepRow",
@@ -127,7 +128,7 @@ func (p *page) timelineRow(r *runs.Row, focus *runs.Node) timelineRow {
 		row.Took = p.duration(r.Length(p.now()))
 	}
 	if f := r.Failure; f != nil && r.State != runs.Cancelled && (n != focus || r.Kind != runs.TaskRow) {
-		row.Reason, row.Note = p.causeOf(f), short(f.GetMessage(), 200)
+		row.Reason, row.Note = p.causeOf(f), short(messageOf(f), 200)
 	}
 	switch r.Kind {
 	case runs.TaskRow:

@@ -21,6 +21,7 @@ import (
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/core/task"
 	"reparto/internal/text/parse"
+	"reparto/internal/text/timespan"
 	"reparto/internal/wire/jsonstring"
 )
 
@@ -58,7 +59,7 @@ func formOf(t *pb.EnqueueTask) (f taskForm, err error) {
 		f.Payload, f.Encoding = base64.StdEncoding.EncodeToString(t.GetPayload()), inBase64
 	}
 	if t.GetTimeToLive() != nil {
-		f.Limit = t.GetTimeToLive().AsDuration().String()
+		f.Limit = timespan.Exact(t.GetTimeToLive().AsDuration())
 	}
 	if t.GetPriority() != 0 {
 		f.Priority = strconv.Itoa(int(t.GetPriority()))

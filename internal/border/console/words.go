@@ -264,7 +264,7 @@ var commonWords = map[string]text{
 	"Schedule":         {"Schedule", "Programación"},
 	"NoSchedules":      {"There are no schedules. This command creates one:", "No hay programaciones. Este comando crea una:"},
 	"When":             {"When", "Cuándo"},
-	"Every":            {"every %v", "cada %v"},
+	"Every":            {"every %s", "cada %s"},
 	"Active":           {"active", "activa"},
 	"Blocked":          {"blocked", "bloqueada"},
 	"HasEnded":         {"ended", "terminada"},
@@ -359,14 +359,20 @@ var commonWords = map[string]text{
 	"monitor":     {"read metrics", "leer métricas"},
 }
 
-// translations are the words of each language, by key.
-var translations = func() map[string]map[string]string {
-	en, es := make(map[string]string, len(words)), make(map[string]string, len(words))
-	for key, t := range words {
-		en[key], es[key] = t.en, t.es
+// translations are the words of each language, by key. limitedTranslations are those for a caller that does not see all
+// tasks.
+var translations, limitedTranslations = byLanguage(words), byLanguage(words, hiddenWords)
+
+// byLanguage returns the words of each language. Later tables override earlier ones.
+func byLanguage(tables ...map[string]text) map[string]map[string]string {
+	en, es := map[string]string{}, map[string]string{}
+	for _, table := range tables {
+		for key, t := range table {
+			en[key], es[key] = t.en, t.es
+		}
 	}
 	return map[string]map[string]string{"en": en, "es": es}
-}()
+}
 
 const languageCookie = "reparto-language"
 

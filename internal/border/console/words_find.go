@@ -1,13 +1,21 @@
 package console
 
+// searchHint follows the sentence that a search has no result.
+var searchHint = text{
+	"Give the beginning of an id, a function, a part of an error's message, " +
+		"or a whole key, type of error or reason. Calls are not stored, so they can't be found.",
+	"Escribe el principio de un id, una función, parte del mensaje de un error, " +
+		"o una clave, un tipo de error o un motivo enteros. Las llamadas no se guardan, y no se pueden buscar.",
+}
+
 // findWords are the texts of the search, and of a console without tasks.
 var findWords = map[string]text{
-	"FindTask": {"Id, function, key or error", "Id, función, clave, error"},
-	"NothingFound": {
-		"Nothing was found. Give the beginning of an id, a function, a part of an error's message, " +
-			"or a whole key, type of error or reason. Calls are not stored, so they can't be found.",
-		"No se ha encontrado nada. Escribe el principio de un id, una función, parte del mensaje de un error, " +
-			"o una clave, un tipo de error o un motivo enteros. Las llamadas no se guardan, y no se pueden buscar.",
+	"FindTask":     {"Id, function, key or error", "Id, función, clave, error"},
+	"NothingFound": {"Nothing was found. " + searchHint.en, "No se ha encontrado nada. " + searchHint.es},
+	"NoSuchTask": {
+		"No task has this id. It may have been deleted, or its retention may have passed. Calls are not stored.",
+		"Ninguna tarea tiene este id. Puede que se haya eliminado, o que haya vencido su retención. " +
+			"Las llamadas no se guardan.",
 	},
 	"ChangedBefore": {"In this state since before (UTC)", "En este estado desde antes de (UTC)"},
 	"ErrorMessage":  {"Message contains", "El mensaje contiene"},

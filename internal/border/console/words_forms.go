@@ -14,6 +14,12 @@ var formWords = map[string]text{
 		"No se ha hecho nada. %s había cambiado desde que se mostró tu página. Este es el nuevo estado.",
 	},
 	"Gone": {"Nothing was done. %s was already gone.", "No se ha hecho nada. %s ya no estaba."},
+	"InputIsKept": {
+		"The form has kept your input. Check it, and send it again.",
+		"El formulario conserva lo que escribiste. Revísalo y envíalo de nuevo.",
+	},
+	"StoredMeanwhile": {"This has been changed meanwhile, to: %s", "Esto se ha cambiado entretanto, a: %s"},
+	"YourText":        {"Your text, which was not sent:", "Tu texto, que no se ha enviado:"},
 	"SessionEnded": {
 		"Nothing was done, because your session had ended. Sign in, and repeat your last click.",
 		"No se ha hecho nada, porque tu sesión había terminado. Inicia sesión y repite tu último clic.",

@@ -159,6 +159,7 @@ var runWords = map[string]text{
 	"Suspended":      {"waiting for child tasks or a signal, or sleeping", "esperando a sus tareas hijas o una señal, o en pausa"},
 	"OtherWaits":     {"other waits", "otras esperas"},
 	"Worked":         {"ran", "ejecutada"},
+	"CutShort":       {"cancelled attempt", "intento cancelado"},
 	"Broke":          {"failed attempt", "intento fallido"},
 
 	// Approvals.

@@ -16,6 +16,7 @@ var taskWords = map[string]text{
 	"WaitCancel":       {"its cancellation", "su cancelación"},
 
 	"AttemptsText":           {"%d made, %d failed, %d lost.", "%d en total, %d fallidos, %d perdidos."},
+	"AttemptsCancelled":      {"Cancelled: %s.", "Cancelados: %s."},
 	"AttemptsWaited":         {"Ended in a wait: %s.", "Terminados en una espera: %s."},
 	"AttemptsLimit":          {"The task fails once %d have failed.", "La tarea falla cuando han fallado %d."},
 	"RetryThemAndDependents": {"Retry these tasks and their dependents (%s)", "Reintentar estas tareas y sus dependientes (%s)"},

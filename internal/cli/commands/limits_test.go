@@ -33,7 +33,7 @@ func TestFunctionsLimits_EachCommand_ShowsTheirEffect(t *testing.T) {
 		{"functions keys sum --top 1001", cli.Usage, `.*give 1 to 1000.*`},
 		{"functions limits f --key-max-running 3 --key-max-running a*=9 --key-rate b=1/s", cli.OK, `key-max-running +3\nkey-max-running +a\*=9\nkey-rate +b=1/s\nkey-burst +b=1\n`},
 		{"functions limits f --key-max-running 0 --key-burst b=4", cli.OK, `key-max-running +a\*=9\nkey-rate +b=1/s\nkey-burst +b=4\n`},
-		{"functions limits g --default-max-attempts 5 --default-attempt-timeout 2m --default-retention 7d", cli.OK, `default-max-attempts +5\ndefault-attempt-timeout +2m0s\ndefault-retention +168h0m0s\n`},
+		{"functions limits g --default-max-attempts 5 --default-attempt-timeout 2m --default-retention 7d", cli.OK, `default-max-attempts +5\ndefault-attempt-timeout +2m\ndefault-retention +7d\n`},
 		{"functions limits g --default-retention 0 --output json", cli.OK, `\{"limits":\{"default_max_attempts":5,"default_attempt_timeout":"120s"\}\}\n`},
 		{"functions limits g --default-max-attempts 101", cli.Usage, `.*give 1 to 100.*`},
 		{"enqueue --id third g x", cli.OK, `third\n`},

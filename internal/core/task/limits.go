@@ -6,6 +6,8 @@ import (
 	"reflect"
 	"strconv"
 	"time"
+
+	"reparto/internal/text/timespan"
 )
 
 // FunctionLimits limit the attempts of one function, in total and for each key of each
@@ -152,7 +154,13 @@ func (l *FunctionLimits) Check() error {
 		checkPatterns("key_max_running_for", l.KeyMaxRunningFor), checkPatterns("key_rate_for", l.KeyRateFor))
 }
 
+// badLimit returns the error for a limit. It formats durations as users write them.
 func badLimit(format string, args ...any) error {
+	for i, arg := range args {
+		if d, ok := arg.(time.Duration); ok {
+			args[i] = timespan.Exact(d)
+		}
+	}
 	return &InvalidError{"limits", fmt.Sprintf(format, args...)}
 }
 

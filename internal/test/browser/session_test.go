@@ -64,6 +64,9 @@ func signInByHTTPS(t *testing.T) *secureSite {
 	return s
 }
 
+// sessionCookie matches the name of a session's cookie, which ends with the console's port.
+var sessionCookie = regexp.MustCompile(`^((?:__Host-)?reparto)-\d+$`)
+
 // sessionCookies returns the browser's cookies of sessions.
 func (s *secureSite) sessionCookies() []*network.Cookie {
 	s.t.Helper()
@@ -72,7 +75,7 @@ func (s *secureSite) sessionCookies() []*network.Cookie {
 		s.t.Fatal(err)
 	}
 	return slices.DeleteFunc(got.Cookies, func(c *network.Cookie) bool {
-		return c.Name != "reparto" && c.Name != "__Host-reparto"
+		return !sessionCookie.MatchString(c.Name)
 	})
 }
 
@@ -95,7 +98,8 @@ func TestSession_HTTPS_CookieIsSecureAndEndsWithTheSignOut(t *testing.T) {
 		t.Fatalf("the browser has %d cookies of sessions", len(cookies))
 	}
 	c := cookies[0]
-	got := fmt.Sprintf("%s secure=%t httpOnly=%t %s", c.Name, c.Secure, c.HTTPOnly, c.SameSite)
+	name := sessionCookie.FindStringSubmatch(c.Name)[1]
+	got := fmt.Sprintf("%s secure=%t httpOnly=%t %s", name, c.Secure, c.HTTPOnly, c.SameSite)
 	if want := "__Host-reparto secure=true httpOnly=true Strict"; got != want {
 		t.Errorf("the cookie is %s, want %s", got, want)
 	}

@@ -44,10 +44,23 @@ const (
 	Working   Phase = "running"
 	Worked    Phase = "ran"
 	Broke     Phase = "failed"
+	CutShort  Phase = "cancelled"
 )
 
 // Waits reports whether no handler runs in the phase.
-func (p Phase) Waits() bool { return p != Working && p != Worked && p != Broke }
+func (p Phase) Waits() bool { return p != Working && p != Worked && p != Broke && p != CutShort }
+
+// cancellations are the reasons of an attempt whose task was cancelled while it ran.
+var cancellations = []reason.Reason{
+	reason.Cancelled, reason.TaskCancelled, reason.ClientGone, reason.Superseded, reason.ParentFinished,
+	reason.ParentSucceeded,
+}
+
+// WasCancelled reports whether an attempt with this failure has ended because its task was cancelled. A handler may give
+// the same reasons, and then asks for another attempt or fails the task; failedTask says that it did the latter.
+func WasCancelled(f *pb.Failure, failedTask bool) bool {
+	return slices.Contains(cancellations, reason.Reason(f.GetReason())) && !f.GetRetry() && !failedTask
+}
 
 // attemptsOf returns a row for each attempt of t. Without t, it knows only the last one.
 func attemptsOf(n *Node, t *pb.Task) (rows []*Row) {
@@ -60,6 +73,8 @@ func attemptsOf(n *Node, t *pb.Task) (rows []*Row) {
 			row.State = Waiting
 		case f.GetReason() == string(reason.Snoozed):
 			row.State = Scheduled
+		case WasCancelled(f, n.State == Failed && number == n.attempt):
+			row.State, phase = Cancelled, CutShort
 		case f != nil:
 			row.State, row.Failure, phase = Failed, brief(f), Broke
 		}
@@ -152,6 +167,8 @@ func groupSpans(nodes []*Node, row *Row) []Span {
 		return []Span{{wait, row.Period}}
 	case row.End.IsZero():
 		work = Working
+	case !slices.ContainsFunc(row.Counts, func(c Count) bool { return c.State != Cancelled }):
+		work = CutShort
 	case !slices.ContainsFunc(row.Counts, func(c Count) bool { return c.State == Succeeded }):
 		work = Broke
 	}

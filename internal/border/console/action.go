@@ -92,15 +92,29 @@ func (c *Console) once(a *action, id formID, do func(*action) (outcome, error)) 
 	if earlier, ok := c.receipts.find(id); ok {
 		return earlier, nil
 	}
+	change := func() (outcome, error) { return a.changeIfAsShown(do) }
+	if a.r.PostFormValue("ticket") == "" {
+		return change()
+	}
+	var result outcome
+	if c.o.Sessions == nil {
+		result, err = change()
+	} else {
+		result, err = sharedReceipts{c.o.Sessions}.once(a.r.Context(), id, change)
+	}
+	if err == nil {
+		c.receipts.add(id, result)
+	}
+	return result, err
+}
+
+func (a *action) changeIfAsShown(do func(*action) (outcome, error)) (outcome, error) {
 	if err := a.checkShown(); err != nil {
 		return outcome{}, err
 	}
 	result, err := do(a)
 	if status.Code(err) == codes.FailedPrecondition && errors.Is(a.checkShown(), errOutdated) {
 		return result, errOutdated // a call from elsewhere came between the comparison and the change
-	}
-	if err == nil && a.r.PostFormValue("ticket") != "" {
-		c.receipts.add(id, result)
 	}
 	return result, err
 }

@@ -53,7 +53,8 @@ type Options struct {
 	Slots func() (all, free int)
 	// Others are the balancers that share the store, for their charts and slots. Default: none.
 	Others mail.Carrier
-	// Sessions is their store, so that a sign-in is valid at all of them. Default: it is valid here.
+	// Sessions is their store, so that a sign-in is valid at all of them, and a double click counts once. Default: that
+	// holds only here.
 	Sessions session.Store
 	// Interval is the time between two updates of an open page. Default: 1 s.
 	Interval time.Duration

@@ -7,6 +7,7 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"slices"
 	"time"
 	"uuid"
 
@@ -41,6 +42,7 @@ type pageData struct {
 	Data        any
 	// Balancer is the address of the gRPC port, for command lines.
 	Balancer string
+	hasTLS   bool // of that port
 	// HasSession says that the caller has signed in with a token, and BySignOn at oauth2-proxy.
 	HasSession, BySignOn bool
 	// Settles means that a click has led to the page, so that a second click may land on it. Its buttons then ignore
@@ -80,10 +82,23 @@ func (c *Console) newPage(r *http.Request) *page {
 		Balancer: c.o.Balancer, HasSession: sessionID(r) != "", BySignOn: bySignOn(r),
 		ticket: uuid.NewV7().String(), rejected: rejectedOf(r),
 	}}
+	flags := p.commandFlags()
+	p.hasTLS = slices.Contains(flags, "--tls")
+	if i := slices.Index(flags, "--balancer"); i >= 0 && p.Balancer != "" { // where it listens may be 0.0.0.0
+		p.Balancer = flags[i+1]
+	}
 	if p.rejected != nil {
 		p.Notice = p.rejected.notice
 	}
 	return p
+}
+
+// BalancerFlags returns the flags with which a command line reaches the balancer.
+func (d *pageData) BalancerFlags() string {
+	if d.hasTLS {
+		return "--balancer " + d.Balancer + " --tls"
+	}
+	return "--balancer " + d.Balancer
 }
 
 // open returns the page for a request, without its data.

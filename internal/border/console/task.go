@@ -259,22 +259,26 @@ func (lc locale) relatives(t *pb.Task) (all []fact) {
 // commands returns command lines that read or repeat the task.
 func (p *page) commands(t *pb.Task) []string {
 	scheme := "http://"
-	if p.r.TLS != nil {
+	if usesTLS(p.r) {
 		scheme = "https://"
 	}
+	grpcurl := "grpcurl -plaintext"
+	if p.hasTLS {
+		grpcurl = "grpcurl"
+	}
 	all := []string{
-		"reparto get --balancer " + p.c.o.Balancer + " " + argument(t.TaskId),
-		"reparto tree --balancer " + p.c.o.Balancer + " " + argument(t.TaskId),
-		`grpcurl -plaintext -d '{"task_id":"` + t.TaskId + `"}' ` + p.c.o.Balancer + " reparto.v1.TaskService/GetTask",
+		"reparto get " + p.BalancerFlags() + " " + argument(t.TaskId),
+		"reparto tree " + p.BalancerFlags() + " " + argument(t.TaskId),
+		grpcurl + ` -d '{"task_id":"` + t.TaskId + `"}' ` + p.Balancer + " reparto.v1.TaskService/GetTask",
 	}
 	if mountOf(p.r) == ownMount { // an application serves only the console
 		all = append([]string{"curl " + scheme + clean(p.r.Host) + "/v1/tasks/" + parse.Segment(t.TaskId)}, all...)
 	}
 	if t.ResultBlob != nil {
-		all = append(all, "reparto wait --balancer "+p.c.o.Balancer+" -o result "+argument(t.TaskId))
+		all = append(all, "reparto wait "+p.BalancerFlags()+" -o result "+argument(t.TaskId))
 	}
 	if text := string(t.Payload); !t.ContentWithheld && t.PayloadBlob == nil && len(text) <= 1000 && clean(text) == text {
-		all = append(all, "reparto enqueue --balancer "+p.c.o.Balancer+" "+argument(t.Function)+" "+shell.Word(text))
+		all = append(all, "reparto enqueue "+p.BalancerFlags()+" "+argument(t.Function)+" "+shell.Word(text))
 	}
 	return all
 }

@@ -11,8 +11,10 @@ import (
 )
 
 const (
-	// messagesOfAGroup is how many messages a group of failures shows.
-	messagesOfAGroup = 5
+	// messagesOfAGroup is how many messages a group of failures shows, and messagesOfAPage how many on its own page.
+	messagesOfAGroup, messagesOfAPage = 10, 100
+	// fewValues is the number of distinct values in one place of a message that always keep their own rows.
+	fewValues = 5
 	// nearlyAll is the ratio of distinct values to tasks from which a value in a message counts as an ID.
 	nearlyAll = 0.8
 )
@@ -31,9 +33,9 @@ type splitMessage struct {
 	*failureCount
 }
 
-// commonMessages returns the most frequent messages of a group, and how many tasks have none of them. It returns
+// commonMessages returns the n most frequent messages of a group, and how many tasks have none of them. It returns
 // nothing if that would repeat the group's own row.
-func (g *failureGroup) commonMessages() (common []messageCount, others int64) {
+func (g *failureGroup) commonMessages(n int) (common []messageCount, others int64) {
 	byTexts := map[task.MessageGroup][]splitMessage{}
 	for message, count := range g.byMessage {
 		_, values := task.SplitMessage(message)
@@ -50,7 +52,7 @@ func (g *failureGroup) commonMessages() (common []messageCount, others int64) {
 	slices.SortFunc(all, func(a, b messageCount) int {
 		return cmp.Or(cmp.Compare(b.tasks, a.tasks), b.lastTime.Compare(a.lastTime), cmp.Compare(a.lastID, b.lastID))
 	})
-	common = all[:min(len(all), messagesOfAGroup)]
+	common = all[:min(len(all), n)]
 	for _, rare := range all[len(common):] {
 		others += rare.tasks
 	}
@@ -58,7 +60,7 @@ func (g *failureGroup) commonMessages() (common []messageCount, others int64) {
 }
 
 // countMessages groups messages that differ only in their values. It ignores a place in which nearly every task has
-// another value, such as the number of an order, if there are too many of those to show. Any other difference, such as
+// another value, such as the number of an order, if there are more than fewValues. Any other difference, such as
 // an HTTP status, divides the messages. ignored has the places that were ignored before the last division.
 func countMessages(similar []splitMessage, ignored task.ValueSet) (all []messageCount) {
 	var sum failureCount
@@ -71,7 +73,7 @@ func countMessages(similar []splitMessage, ignored task.ValueSet) (all []message
 		for _, m := range similar {
 			byValue[m.values[place]] = append(byValue[m.values[place]], m)
 		}
-		isID := len(byValue) > messagesOfAGroup && float64(len(byValue)) >= nearlyAll*float64(sum.tasks)
+		isID := len(byValue) > fewValues && float64(len(byValue)) >= nearlyAll*float64(sum.tasks)
 		switch {
 		case len(byValue) == 1:
 			ignored &^= 1 << place

@@ -36,7 +36,7 @@ func (s *site) failureCounts(path string) (counts []string) {
 	_, _, page := s.get(path)
 	for _, row := range elements(s.parse(page), "tr") {
 		links := linksOf(row) // the list, the message, Retry and Delete
-		if len(links) == 0 {
+		if len(links) < 4 {
 			continue
 		}
 		count := textOf(elements(row, "a")[0])
@@ -105,7 +105,7 @@ func TestFailures_AwkwardMessages_CountWhatTheirLinksSelect(t *testing.T) {
 		"IDs with only one status": {
 			"", slices.Concat(numbered("HTTP 402 for %d", 10), times(20, "HTTP 503 for 0")), "30 20 10", "HTTP 402 for *",
 		},
-		"many statuses": {"", slices.Repeat(numbered("HTTP 50%d", 7), 3), "21 3 3 3 3 3", "other messages: 6."},
+		"many statuses": {"", slices.Repeat(numbered("HTTP 50%d", 7), 3), "21 3 3 3 3 3 3 3", "HTTP 507"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := failedWith(t, c.messages...)
@@ -115,6 +115,15 @@ func TestFailures_AwkwardMessages_CountWhatTheirLinksSelect(t *testing.T) {
 			_, _, page := s.get("failures" + c.query)
 			shows(t, page, c.text)
 		})
+	}
+}
+
+func TestFailures_ManyMessages_AreAllOnTheGroupsOwnPage(t *testing.T) {
+	s := failedWith(t, slices.Repeat(numbered("status %d", messagesOfAGroup+2), 2)...)
+	_, _, page := s.get("failures")
+	shows(t, page, "Tasks with other messages: 4.")
+	if counts := s.failureCounts(s.linkNamed(page, "Show")); len(counts) != 1+messagesOfAGroup+2 {
+		t.Errorf("the rows have the counts %v", counts)
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"html/template"
+	"slices"
 	"strings"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -29,6 +30,7 @@ type groupRow struct {
 	failureRow
 	Messages      []failureRow
 	OtherMessages string
+	AllMessages   string // the group's own page; empty on that page
 }
 
 type failureRow struct {
@@ -38,7 +40,7 @@ type failureRow struct {
 
 // cause returns the reason of a failure, with the type of its error if it has one.
 func cause(reason, errorType string) string {
-	if errorType == "" || errorType == "-" {
+	if errorType == "" || errorType == "-" || errorType == reason {
 		return short(reason, 128)
 	}
 	return short(reason, 128) + " · " + short(errorType, 128)
@@ -47,15 +49,14 @@ func cause(reason, errorType string) string {
 // messageOf returns the message of a failure for a place beside its cause.
 func messageOf(f *pb.Failure) string { return withoutType(f.GetMessage(), f.GetErrorType()) }
 
-// withoutType returns a message for a place beside the type of its error. Those of Python begin with that type.
+// withoutType returns a message for a place beside the type of its error. Those of Python have that type at
+// their beginning, or before the text of a cause.
 func withoutType(message, errorType string) string {
-	if errorType == "" {
-		return message
+	parts := strings.Split(message, ": ")
+	if i := slices.Index(parts, errorType); i >= 0 && errorType != "" {
+		return strings.Join(slices.Delete(parts, i, i+1), ": ")
 	}
-	if message == errorType {
-		return ""
-	}
-	return strings.TrimPrefix(message, errorType+": ")
+	return message
 }
 
 func (p *page) failures() (any, error) {
@@ -92,10 +93,15 @@ func (p *page) failures() (any, error) {
 
 // groupRow describes a group of the tasks that a filter selects.
 func (p *page) groupRow(f filter, g *failureGroup, all *failureGroups) groupRow {
+	isOwnPage := f.Function != "" && f.Reason != "" && f.ErrorType != ""
 	f.State, f.Function, f.Reason, f.ErrorType = "FAILED", g.function, g.reason, g.errorType
 	row := groupRow{failureRow: p.failureRow(f, g.failureCount, all)}
 	row.Message = cmp.Or(short(withoutType(g.lastMessage, g.errorType), 200), g.lastID)
-	common, others := g.commonMessages()
+	shown := messagesOfAPage
+	if !isOwnPage {
+		shown, row.AllMessages = messagesOfAGroup, "/console/failures?"+f.query().Encode()
+	}
+	common, others := g.commonMessages(shown)
 	patterns := make([]string, len(common))
 	for i := range common {
 		patterns[i] = withoutType(common[i].pattern(), g.errorType)

@@ -88,3 +88,14 @@ func TestPages_MessageBeginsWithItsClass_ShowTheClassOnce(t *testing.T) {
 		shows(t, page, "KeyError", "no price", "!KeyError: no price")
 	}
 }
+
+func TestWithoutType_EachFormOfAMessage_LosesOnlyTheClass(t *testing.T) {
+	for message, want := range map[string]string{
+		"KeyError": "", "no price: KeyError: 'eur'": "no price: 'eur'", "a KeyError: b": "a KeyError: b",
+		"KeyError: KeyError": "KeyError",
+	} {
+		if got := withoutType(message, "KeyError"); got != want {
+			t.Errorf("%q becomes %q, want %q", message, got, want)
+		}
+	}
+}

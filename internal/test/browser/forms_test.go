@@ -237,6 +237,20 @@ func TestForms_SecondOperatorWasFirst_SaySo(t *testing.T) {
 	}
 }
 
+func TestLimits_SecondOperatorWasFirst_SecondClickStoresBothChanges(t *testing.T) {
+	b := startBalancer(t, "")
+	w := openBrowser(t, b)
+	w.open("limits?name=sum")
+	must(w, chromedp.Evaluate[string](`document.getElementById("rate").value = "7/s"`))
+	b.client("functions", "limits", "sum", "--max-running", "4", "--balance", "least-busy", "--key-rate", "a*=1/s")
+	w.press("Set limits")
+	w.wants("The form has kept your input.")
+	w.press("Set limits")
+	w.wants("You have set the limits")
+	w.open("function?name=sum")
+	w.wants("max-running 4", "rate 7/s", "key-rate a*=1/s", "balance least-busy")
+}
+
 func TestConfirmation_ReachedByAClick_IgnoresThePointerUntilItMoves(t *testing.T) {
 	b := startBalancer(t, "")
 	w := openBrowser(t, b)

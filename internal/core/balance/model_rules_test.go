@@ -1,6 +1,7 @@
 package balance
 
 import (
+	"maps"
 	"math/rand/v2"
 	"slices"
 	"testing"
@@ -31,10 +32,12 @@ type modelHealth struct {
 
 // modelStreak is what has happened since a session's last other answer.
 type modelStreak struct {
-	erred           map[string]bool // the IDs of the tasks
-	timeouts        int
-	successesBefore int // of the function
-	lastError       time.Time
+	erred              map[string]bool // the IDs of the tasks
+	keys               map[string]bool // of those tasks
+	timeouts           int
+	successesBefore    int // of the function
+	keySuccessesBefore int // of the first task's key
+	lastError          time.Time
 }
 
 func newModelHealth() modelHealth {
@@ -44,12 +47,23 @@ func newModelHealth() modelHealth {
 func (b *model) streakOf(p *modelSession, j *job) *modelStreak {
 	function := j.t.Function
 	if p.streaks[function] == nil {
-		p.streaks[function] = &modelStreak{erred: map[string]bool{}, successesBefore: b.rules.successes[function]}
+		p.streaks[function] = &modelStreak{
+			erred: map[string]bool{}, keys: map[string]bool{}, successesBefore: b.rules.successes[function],
+			keySuccessesBefore: b.rules.keySuccesses[[2]string{function, j.t.Key}],
+		}
 	}
 	return p.streaks[function]
 }
 
 func (k *modelStreak) mayBeComplete() bool { return k != nil && len(k.erred)+k.timeouts >= 5 }
+
+// onlyKey returns the key that all errors have had, or "". The model does not know which timeouts have counted.
+func (k *modelStreak) onlyKey() string {
+	if k == nil || len(k.keys) != 1 || k.timeouts > 0 {
+		return ""
+	}
+	return slices.Collect(maps.Keys(k.keys))[0]
+}
 
 func (p *modelSession) mostHolds() (most int) {
 	for _, n := range p.holds {
@@ -65,15 +79,17 @@ type functionOwner struct{ function, owner string }
 // modelRules is the evidence on which the rules may act, and counts how often they have.
 type modelRules struct {
 	successes    map[string]int
+	keySuccesses map[[2]string]int // by function and key
 	wastedStarts map[functionOwner]int
 	overloadEnds map[functionOwner]time.Time
 
-	reorderings, holds, blames, congestedStarts int
+	reorderings, holds, blames, movedKeys, returnedKeys, congestedStarts int
 }
 
 func newModelRules() modelRules {
 	return modelRules{
 		successes: map[string]int{}, wastedStarts: map[functionOwner]int{}, overloadEnds: map[functionOwner]time.Time{},
+		keySuccesses: map[[2]string]int{},
 	}
 }
 
@@ -91,6 +107,7 @@ func (b *model) noteAnswer(j *job, f *task.Failure) {
 	switch {
 	case f == nil:
 		b.rules.successes[function]++
+		b.rules.keySuccesses[[2]string{function, j.t.Key}]++
 		fallthrough
 	case isReturn:
 		delete(p.streaks, function)
@@ -100,7 +117,7 @@ func (b *model) noteAnswer(j *job, f *task.Failure) {
 		delete(p.streaks, function)
 	case !p.draining && !b.big(&j.t):
 		k := b.streakOf(p, j)
-		k.erred[j.t.ID], k.lastError = true, b.now
+		k.erred[j.t.ID], k.keys[j.t.Key], k.lastError = true, true, b.now
 		if k.mayBeComplete() && b.rules.successes[function] > 0 {
 			p.mayHold = function
 		}
@@ -146,6 +163,7 @@ func (b *model) checkHealth(s *State) {
 		p := b.session(s.FindSession(info.WorkerID))
 		for _, o := range p.ses.offers {
 			b.checkMark(p, &o, slices.Contains(info.Failing, o.fn.name))
+			b.checkKey(p, &o)
 			b.checkHolds(p, &o)
 		}
 		if !b.opt.NoFailingWorkerAvoidance {
@@ -170,6 +188,29 @@ func (b *model) checkMark(p *modelSession, o *offer, listed bool) {
 		b.fail("%s is failing for %s, although other workers have hardly succeeded meanwhile", p.worker, function)
 	case listed:
 		b.rules.blames++
+	}
+}
+
+// checkKey verifies that only a streak with one key moves a key, and that it blames no worker before that key succeeds.
+func (b *model) checkKey(p *modelSession, o *offer) {
+	function := o.fn.name
+	k := p.streaks[function]
+	if o.mark == unmarked {
+		return
+	}
+	key := k.onlyKey()
+	hasSucceeded := b.rules.keySuccesses[[2]string{function, key}] > k.keySuccessesBefore
+	switch {
+	case o.mark.blamesKey() && (len(k.keys) > 1 || k.keys[""]):
+		b.fail("%s blames a key of %s after errors of %v", p.worker, function, k.keys)
+	case key != "" && o.mark != keyMoved && !hasSucceeded:
+		b.fail("%s has the mark %d for %s, although the key %s has succeeded nowhere", p.worker, o.mark, function, key)
+	case o.mark == keyMoved:
+		b.rules.movedKeys++
+		p.hadTrouble = true
+		delete(b.taskCounts, function)
+	case o.mark == keyReturned:
+		b.rules.returnedKeys++
 	}
 }
 
@@ -253,5 +294,28 @@ func TestSimulation_BadDays_RulesActOnlyWithCause(t *testing.T) {
 		seeds, reordered, held, blamed, congested)
 	if min(reordered, held, congested) < seeds/5 || blamed < seeds/10 {
 		t.Error("too few seeds have reached each rule")
+	}
+}
+
+func TestSimulation_BadDaysWithKeys_KeysMoveOnlyWithCause(t *testing.T) {
+	moved, returned, blamed, seeds := 0, 0, 0, testkit.Scale(60, 1000)
+	for seed := range uint64(seeds) {
+		x := newSchedule(rand.New(rand.NewPCG(seed, 10)).IntN)
+		o := x.s.Options()
+		o.MaxQueuedTasks, o.MaxFunctionQueuedTasks, o.MaxFunctionQueuedBytes, o.MaxBytes = 0, 0, 0, 0
+		x.s, x.badDay, x.hasSettings = New(o), true, true
+		x.model = newModel(x.s, start)
+		x.setSettings("a", task.FunctionLimits{Balance: task.Balance(seed % 3)})
+		if report := x.run(800); report != "" {
+			t.Fatalf("seed %d:\n%s", seed, report)
+		}
+		moved += min(x.model.rules.movedKeys, 1)
+		returned += min(x.model.rules.returnedKeys, 1)
+		blamed += min(x.model.rules.blames, 1)
+	}
+	t.Logf("of %d seeds, %d have moved a key, %d have let it return, and %d have blamed a worker",
+		seeds, moved, returned, blamed)
+	if min(moved, returned, blamed) < seeds/30 {
+		t.Error("too few seeds have reached each mark")
 	}
 }

@@ -135,6 +135,9 @@ func (x *schedule) submit() {
 	copy(t.Payload, t.ID)
 	if x.badDay && x.pick(8) > 0 {
 		t.Function, t.Owner, t.Payload, t.Deadline = "a", "", nil, x.model.now.Add(400*time.Millisecond)
+		if x.hasSettings {
+			t.Owner = "heavy"
+		}
 	}
 	hasSmallQueues := x.model.opt.MaxFunctionQueuedTasks <= 15 // the model lacks the share of a key in a full queue
 	if x.hasSettings && !hasSmallQueues {

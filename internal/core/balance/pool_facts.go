@@ -226,7 +226,7 @@ func (p *Pools) refusingOf(now time.Time, f *function) *Refusing {
 }
 
 // failingOf returns the failing workers of f that take tasks. If there is none, the function is failing as long
-// as no worker has succeeded since the latest error of a streak.
+// as no worker has succeeded since the latest error of a streak. For streaks with one key, see keyOutage.
 func (p *Pools) failingOf(now time.Time, f *function) (workers []Failing, function *Failing) {
 	if !p.core.Failing.mayHaveMarks() {
 		return nil, nil
@@ -235,9 +235,7 @@ func (p *Pools) failingOf(now time.Time, f *function) (workers []Failing, functi
 	var unblamed *RecentError
 	for _, ses := range f.ring.Members {
 		o := ses.offerOf(f)
-		if o.lastSuccess > 0 {
-			lastSuccess = clock.Later(lastSuccess, ses.joined.Add(o.lastSuccess))
-		}
+		lastSuccess = clock.Later(lastSuccess, o.lastSuccessTime(ses))
 		lastError := ses.joined.Add(o.streak.last)
 		switch {
 		case !ses.takesTasks():
@@ -247,10 +245,16 @@ func (p *Pools) failingOf(now time.Time, f *function) (workers []Failing, functi
 			lastUnblamed, unblamed = lastError, p.lastError(now, ses, o)
 		}
 	}
-	if len(workers) == 0 && lastUnblamed.After(lastSuccess) {
+	if len(workers) > 0 {
+		return workers, nil
+	}
+	if lastUnblamed.After(lastSuccess) {
 		return nil, &Failing{Latest: unblamed}
 	}
-	return workers, nil
+	if ses, o := f.keyOutage(); o != nil {
+		return nil, &Failing{Latest: p.lastError(now, ses, o)}
+	}
+	return nil, nil
 }
 
 // HungHandlers describes the handlers of one worker that have not returned after they were asked to stop.

@@ -34,7 +34,7 @@ func (byKey[S]) Choose(r *Ring[S], q Request, turn int) int {
 			best, bestScore = pos, score(key, standings[pos].idHash)
 		}
 	}
-	if best < 0 { // all free members are congested or passed over
+	if best < 0 { // all free members are congested or passed over, or the key is moved from them
 		return fallback.Choose(r, q, turn)
 	}
 	return best

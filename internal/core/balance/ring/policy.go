@@ -92,7 +92,8 @@ func (r *Ring[S]) NoteAnswer(pos int, succeeded bool) {
 
 // mayChoose reports whether a policy may give a task to a member out of turn.
 func (r *Ring[S]) mayChoose(pos int, q Request) bool {
-	return r.takes(pos, q) && !r.places[pos].congested && !r.isPassedOver(pos)
+	isAvoided := r.places[pos].congested || r.isPassedOver(pos) || r.isMovedFrom(pos, q)
+	return !isAvoided && r.takes(pos, q)
 }
 
 // advance is Ring.Advance under a policy. Whichever member gets the task, the turn moves by one. So each member has a

@@ -13,7 +13,7 @@ type Kind struct {
 // Request is what a Ring must know of a task. The zero Request is for an ordinary task without a key.
 type Request struct {
 	Kind
-	// Key is for task.ByKey. It is empty if one member is as good as another.
+	// Key is for task.ByKey and SetMovedKey. It is empty if one member is as good as another.
 	Key string
 
 	size     int32    // only of a big task
@@ -37,7 +37,8 @@ func (r *Ring[S]) HasFreeForSuspect() bool { return !r.withoutTrial.isEmpty() }
 // Next returns the session of the free worker that should get a task, or nil. The turn moves only in Advance.
 func (r *Ring[S]) Next(q Request) *S {
 	var pos int
-	if r.balancing == nil && q.Kind == (Kind{}) && !r.prefersSome() { // the usual case
+	takesExactTurns := r.balancing == nil && r.counts.movedKeys == 0 && !r.prefersSome()
+	if takesExactTurns && q.Kind == (Kind{}) { // the usual case
 		pos = r.free.from(r.free.cursor)
 	} else {
 		pos = r.choose(q)
@@ -50,11 +51,17 @@ func (r *Ring[S]) Next(q Request) *S {
 
 // choose returns the position of the member that should get a task, or -1.
 func (r *Ring[S]) choose(q Request) int {
-	turn := r.inTurn(q)
-	if turn < 0 || r.balancing == nil {
-		return turn
+	pos := r.inTurn(q)
+	if pos < 0 {
+		return -1
 	}
-	return r.balancing.policy.Choose(r, q, turn)
+	if r.balancing != nil {
+		pos = r.balancing.policy.Choose(r, q, pos)
+	}
+	if r.isMovedFrom(pos, q) {
+		return r.substituteFor(pos, q)
+	}
+	return pos
 }
 
 func (r *Ring[S]) turnsOf(k Kind) *roundRobin {

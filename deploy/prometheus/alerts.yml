@@ -232,6 +232,22 @@ groups:
           summary: The servers of {{ $labels.function }} answer every request with 401 or 403
           description: Check the key that the servers expect, and the --forward-token-file of their workers.
 
+      - alert: RepartoOneServerDenies
+        expr: reparto_pool_problems{kind="server_denies"} > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: A server of {{ $labels.function }} denies the callers that the others accept
+          description: reparto doctor names its worker. Give that server the same key as the others, or drain it.
+
+      - alert: RepartoServerErrors
+        expr: reparto_pool_problems{kind="server_errors"} > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: A server of {{ $labels.function }} answers over a fifth of its requests with a 5xx
+          description: reparto doctor names its worker if the other servers do better. See the server's log.
+
       - alert: RepartoFunctionFailing
         expr: reparto_pool_problems{kind="function_failing"} > 0
         for: 2m

@@ -365,6 +365,8 @@ tests:
     input_series:
       - {series: 'reparto_pool_problems{instance="a",function="search",kind="refusing"}', values: 1x10}
       - {series: 'reparto_pool_problems{instance="a",function="/http/llm",kind="denied"}', values: 1x10}
+      - {series: 'reparto_pool_problems{instance="a",function="/http/app",kind="server_denies"}', values: 1x10}
+      - {series: 'reparto_pool_problems{instance="a",function="/http/app",kind="server_errors"}', values: 1x10}
       - {series: 'reparto_problems{instance="a",area="pools",kind="denied",severity="severe"}', values: 1x10}
       - {series: 'reparto_problems{instance="a",area="queues",kind="queue_growing",severity="severe"}', values: 1x10}
       - {series: 'reparto_problems{instance="a",area="queues",kind="paused",severity="minor"}', values: 1x10}
@@ -378,6 +380,20 @@ tests:
             exp_annotations:
               summary: A limit refuses most calls of search
               description: reparto doctor names the limit. Send fewer calls, add workers, or raise the limit.
+      - eval_time: 7m
+        alertname: RepartoOneServerDenies
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: a, function: /http/app, kind: server_denies}
+            exp_annotations:
+              summary: A server of /http/app denies the callers that the others accept
+              description: reparto doctor names its worker. Give that server the same key as the others, or drain it.
+      - eval_time: 7m
+        alertname: RepartoServerErrors
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: a, function: /http/app, kind: server_errors}
+            exp_annotations:
+              summary: A server of /http/app answers over a fifth of its requests with a 5xx
+              description: reparto doctor names its worker if the other servers do better. See the server's log.
       - eval_time: 7m
         alertname: RepartoServerDenies
         exp_alerts:

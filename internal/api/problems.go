@@ -18,6 +18,7 @@ import (
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/api/detect"
 	"reparto/internal/api/survey"
+	"reparto/internal/engine/dispatch"
 	"reparto/internal/engine/problem"
 	"reparto/internal/text/shell"
 )
@@ -49,10 +50,13 @@ func (s *shared) countNoWorker(function string) {
 	}
 }
 
-// CountForwarded counts the status with which a server has answered a request for a function.
-func (s *shared) CountForwarded(function string, status int) {
+// ServerAnswer describes the answer of a worker's HTTP server.
+type ServerAnswer = dispatch.ServerAnswer
+
+// CountForwarded counts the answer of a server to a request for a function.
+func (s *shared) CountForwarded(function string, a ServerAnswer) {
 	if s.monitor != nil {
-		s.monitor.Facts().CountStatus(function, status)
+		s.monitor.Facts().CountAnswer(function, a)
 	}
 }
 

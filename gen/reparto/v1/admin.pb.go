@@ -2241,9 +2241,12 @@ type PoolProblem struct {
 	//   "timeouts": over a fifth of the calls time out, and no other kind explains that.
 	//   "refusing": a limit or a full queue refuses most calls.
 	//   "denied": the HTTP servers of the function answer every request with 401 or 403.
+	//   "server_denies": one HTTP server denies the callers that the others accept.
+	//   "server_errors": over a fifth of the answers of an HTTP server have a status from 500.
 	Kind     string `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
 	Function string `protobuf:"bytes,2,opt,name=function,proto3" json:"function,omitempty"`
-	// For "worker_failing" that worker, and for "too_many_slots" one of them.
+	// For "worker_failing" and "server_denies" that worker, and for "too_many_slots" one of them. For
+	// "server_errors", that worker if the other servers do far better.
 	WorkerId string `protobuf:"bytes,3,opt,name=worker_id,json=workerId,proto3" json:"worker_id,omitempty"`
 	// What is wrong and what to do, for people.
 	Problem string `protobuf:"bytes,4,opt,name=problem,proto3" json:"problem,omitempty"`

@@ -45,6 +45,8 @@ func detectPool(found problem.Findings, pool *dispatch.PoolFacts, b Balancer) {
 		f.For = d.For
 		found.Add(f)
 	}
+	detectServerErrors(found, pool)
+	detectDenyingServers(found, pool)
 	if failing := pool.Failing; failing != nil {
 		found.Add(withError(fact(problem.FunctionFailing), failing.Latest))
 	}
@@ -52,6 +54,26 @@ func detectPool(found problem.Findings, pool *dispatch.PoolFacts, b Balancer) {
 		f := withError(fact(problem.WorkerFailing), w.Latest)
 		f.Subject, f.Details = w.WorkerID, append(f.Details, problem.Details("passed_over", w.PassedOver)...)
 		found.Add(f)
+	}
+}
+
+// detectServerErrors reports that HTTP servers answer many requests with a status from 500.
+func detectServerErrors(found problem.Findings, pool *dispatch.PoolFacts) {
+	for _, e := range pool.ServerErrors {
+		found.Add(problem.Fact{
+			Kind: problem.ServerErrors, Function: pool.Function, Subject: e.WorkerID,
+			Details: problem.Details("count", e.Errors, "requests", e.Answers, "status", e.Status),
+		})
+	}
+}
+
+// detectDenyingServers reports the HTTP servers that deny the callers which the other servers accept.
+func detectDenyingServers(found problem.Findings, pool *dispatch.PoolFacts) {
+	for _, d := range pool.DenyingServers {
+		found.Add(problem.Fact{
+			Kind: problem.ServerDenies, Function: pool.Function, Subject: d.WorkerID,
+			Details: problem.Details("count", d.Count, "status", d.Status),
+		})
 	}
 }
 

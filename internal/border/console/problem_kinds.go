@@ -261,6 +261,20 @@ var problemLooks = map[problem.Kind]problemLook{
 		"revise la clave que esperan los servidores. Nunca reciben el token de un cliente para el balanceador, así que dé " +
 			"su propia clave a los trabajadores que les reenvían",
 	},
+	problem.ServerDenies: {
+		"Calls", toFunction,
+		"{{.function}}: el servidor de {{.subject}} ha denegado sus últimas {{.count}} peticiones, la más reciente con el " +
+			"estado {{.status}}, mientras otros servidores aceptan a los mismos clientes",
+		"dé a ese servidor la misma clave que a los demás, y revise la que envía su trabajador. Si no, retírelo",
+	},
+	problem.ServerErrors: {
+		"FailuresKind", toFunction,
+		"{{.function}}: {{if .subject}}el servidor de {{.subject}} ha fallado{{else}}sus servidores han fallado{{end}} " +
+			"{{.count}} de {{.requests}} peticiones recientes, la última con el estado {{.status}}" +
+			"{{if .subject}}, mientras otros servidores van mucho mejor{{end}}",
+		"{{if .subject}}mire el registro de ese servidor, y repárelo o retírelo" +
+			"{{else}}mire los registros de los servidores, y revise los servicios que usan y las peticiones{{end}}",
+	},
 
 	problem.NoWorker: {
 		"WaitingKind", toFunction, esNoWorker + esWaiting,

@@ -66,9 +66,10 @@ type webSocket struct {
 }
 
 // newWebSocket returns the caller's end of a handshake, and its options for the call. Call end after the call.
-func (b *Border) newWebSocket(w *response, p forward.Public) (*webSocket, *api.RelayedMethod) {
+func (b *Border) newWebSocket(w *response, p forward.Public, counted api.ServerAnswer) (*webSocket, *api.RelayedMethod) {
 	s := &webSocket{w: w, public: p, settled: make(chan struct{})}
-	s.onOpen = func() { b.services.CountForwarded(p.Function, http.StatusSwitchingProtocols) }
+	counted.Status = http.StatusSwitchingProtocols
+	s.onOpen = func() { b.services.CountForwarded(p.Function, counted) }
 	return s, &api.RelayedMethod{Caller: s, Go: s.passing.Go, Draining: b.o.Draining, DrainTimeout: b.o.DrainTimeout}
 }
 

@@ -20,15 +20,15 @@ const (
 	errorsShare   = 128
 )
 
-// Pools records how the calls and the workers of each function are doing. The views of it are in pool_workers.go and
-// pool_facts.go.
+// Pools records how the calls and the workers of each function are doing. The views of it are in pool_workers.go,
+// pool_facts.go and pool_servers.go.
 type Pools struct {
 	core *State
 
 	callErrors   *measure.Errors // by function; they outlast it
 	workerErrors *measure.Errors // the latest one of each function at each session
 	former       formerPools
-	statuses     int // the functions that have a poolRecord.statuses
+	httpBytes    int // the sum of poolRecord.httpBytes
 }
 
 // poolRecord is the part of a function that Pools keeps.
@@ -38,6 +38,7 @@ type poolRecord struct {
 	troubles poolTroubles
 	trend    measure.Trend     // of its queue
 	statuses *measure.Statuses // nil until an HTTP server has answered for it
+	servers  *measure.Servers  // likewise
 
 	hadWorkers bool  // some session has offered it, perhaps before it was last dropped
 	keptUntil  int64 // in clock.Nanos; not 0 exactly if formerPools.kept has the function
@@ -66,7 +67,7 @@ func (p *Pools) applyOptions() {
 }
 
 func (p *Pools) bytes() int {
-	return p.callErrors.Bytes() + p.workerErrors.Bytes() + p.former.bytes + p.statuses*statusesBytes
+	return p.callErrors.Bytes() + p.workerErrors.Bytes() + p.former.bytes + p.httpBytes
 }
 
 func (p *Pools) check() error {
@@ -125,9 +126,11 @@ func errorOf(outcome measure.CallOutcome, f *task.Failure, worker string) measur
 // leave drops the errors of a session.
 func (p *Pools) leave(ses *Session) {
 	for i := range ses.offers {
-		if o := &ses.offers[i]; o.record.hasErred {
+		o := &ses.offers[i]
+		if o.record.hasErred {
 			p.workerErrors.Forget(subjectOf(ses, o))
 		}
+		p.serverLeft(o.fn, ses.WorkerID)
 	}
 }
 
@@ -236,19 +239,6 @@ func (p *Pools) CountNoWorker(now time.Time, function string) {
 	if f != nil && f.ring.Active() == 0 {
 		_ = p.refused(now, &task.Task{Function: function}, f, ErrNoWorker) // it returns its argument
 	}
-}
-
-// CountStatus counts the status with which an HTTP server has answered a call of a function.
-func (p *Pools) CountStatus(now time.Time, function string, status int) {
-	f := p.core.functions[function]
-	if f == nil {
-		return
-	}
-	if f.pool.statuses == nil {
-		f.pool.statuses = new(measure.Statuses)
-		p.statuses++
-	}
-	f.pool.statuses.Add(now, status)
 }
 
 // refusalReason returns the reason that a client gets for ErrNoWorker, or for an error of admission.check.

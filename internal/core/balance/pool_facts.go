@@ -32,6 +32,10 @@ type PoolFacts struct {
 	// FailingWorkers has up to maxFailingFacts workers at which FailingStreak tasks have failed in a row, while other
 	// workers have succeeded. None of them drains.
 	FailingWorkers []Failing
+	// ServerErrors and DenyingServers describe its HTTP servers. ServerErrors leaves out what Failing or FailingWorkers
+	// explain.
+	ServerErrors   []measure.ServerErrors
+	DenyingServers []measure.ServerDenials
 
 	// Each of these is nil unless it is so.
 	Overloaded   *Overloaded
@@ -112,7 +116,8 @@ func (p *Pools) Facts(now time.Time, after string, limit int) (all []PoolFacts, 
 	examined := 0
 	for name, f := range p.core.functionsInOrder.After(after) {
 		facts := p.factsOf(now, f)
-		hasTrouble := facts.TimesOut || facts.HasKnownTrouble()
+		hasBadAnswers := len(facts.ServerErrors)+len(facts.DenyingServers) > 0
+		hasTrouble := facts.TimesOut || facts.HasKnownTrouble() || hasBadAnswers
 		if facts.Queue.Tasks > 0 || hasTrouble || facts.HasUnusedSettings {
 			all = append(all, facts)
 		}
@@ -158,7 +163,7 @@ func (p *Pools) factsOf(now time.Time, f *function) PoolFacts {
 	}
 	facts.TimesOut = t.hasTimeouts(now)
 	facts.Refusing = p.refusingOf(now, f)
-	facts.Denied = f.pool.statuses.Denials(now)
+	p.addServerFacts(now, f, &facts)
 	return facts
 }
 

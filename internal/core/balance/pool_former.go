@@ -64,9 +64,7 @@ func (p *Pools) joined(f *function) {
 
 // dropped notes that the State has dropped f.
 func (p *Pools) dropped(f *function) {
-	if f.pool.statuses != nil {
-		p.statuses--
-	}
+	p.httpBytes -= f.pool.httpBytes()
 	if f.pool.hadWorkers {
 		p.former.add(f.name)
 	}
@@ -130,19 +128,19 @@ func (p *Pools) releaseFormer(now time.Time) {
 }
 
 func (p *Pools) checkFormer() error {
-	fp, kept, statuses := &p.former, 0, 0
+	fp, kept, httpBytes := &p.former, 0, 0
 	for name, f := range p.core.functions {
 		if fp.names[name] != nil {
 			return fmt.Errorf("function %s is in use, and also among the dropped ones", name)
 		}
 		kept += btoi(f.pool.isKept())
-		statuses += btoi(f.pool.statuses != nil)
+		httpBytes += f.pool.httpBytes()
 	}
 	if kept != len(fp.kept) || (kept == 0) != fp.nextRelease.IsZero() {
 		return fmt.Errorf("%d functions are kept, %d are listed, and the next release is at %v", kept, len(fp.kept), fp.nextRelease)
 	}
-	if statuses != p.statuses {
-		return fmt.Errorf("%d functions have statuses, and %d are counted", statuses, p.statuses)
+	if httpBytes != p.httpBytes {
+		return fmt.Errorf("the records of HTTP servers take %d bytes, and %d are counted", httpBytes, p.httpBytes)
 	}
 	return nil
 }

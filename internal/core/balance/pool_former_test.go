@@ -84,7 +84,7 @@ func TestDeadPool_MadeUpNames_TakeNoMemoryAndAreNoTrouble(t *testing.T) {
 		name := fmt.Sprint("made-up-", i)
 		d.submit(failFast, func(t *task.Task) { t.Function = name })
 		d.s.Pools.CountNoWorker(d.now, name)
-		d.s.Pools.CountStatus(d.now, name, 401)
+		d.s.Pools.CountAnswer(d.now, name, measure.Answer{Status: 401})
 	}
 	if got := troublesOf(d.s, d.now); len(got) > 0 || d.s.Memory() != before {
 		t.Errorf("the troubles are %+v, and the memory has gone from %+v to %+v", got, before, d.s.Memory())
@@ -97,7 +97,7 @@ func TestDeadPool_EndlessNames_StayWithinTheirCountedBytes(t *testing.T) {
 	for i := range 5000 {
 		name := fmt.Sprint("f", i)
 		ses := d.s.Join(d.now, balance.Registration{WorkerID: "w", Functions: []string{name}, Slots: 1})
-		d.s.Pools.CountStatus(d.now, name, 200)
+		d.s.Pools.CountAnswer(d.now, name, measure.Answer{Status: 200})
 		d.leave(ses)
 		d.submit(failFast, func(t *task.Task) { t.Function = name })
 	}

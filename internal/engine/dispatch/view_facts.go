@@ -2,6 +2,7 @@ package dispatch
 
 import (
 	"reparto/internal/core/balance"
+	"reparto/internal/core/balance/measure"
 	"reparto/internal/core/crashloop"
 	"reparto/internal/engine/problem"
 )
@@ -90,9 +91,12 @@ func (v Facts) CountNoWorker(function string) {
 	}
 }
 
-// CountStatus counts the status with which an HTTP server has answered a call of a function.
-func (v Facts) CountStatus(function string, status int) {
+// ServerAnswer describes the answer of an HTTP server.
+type ServerAnswer = measure.Answer
+
+// CountAnswer counts the answer of an HTTP server to a call of a function.
+func (v Facts) CountAnswer(function string, a ServerAnswer) {
 	v.d.mu.Lock()
 	defer v.d.mu.Unlock()
-	v.d.state.Pools.CountStatus(v.d.now(), function, status)
+	v.d.state.Pools.CountAnswer(v.d.now(), function, a)
 }

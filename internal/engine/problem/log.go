@@ -100,7 +100,7 @@ func (l *Log) ended(ctx context.Context, now time.Time, key line, p *pause) {
 
 // attrs returns the attributes of the fact's log line.
 func (f *Fact) attrs() (all []slog.Attr) {
-	if name := f.Kind.Row().Subject; name != "" {
+	if name := f.Kind.Row().Subject; name != "" && f.Subject != "" {
 		all = append(all, slog.String(name, f.Subject))
 	}
 	if f.Function != "" {

@@ -13,6 +13,8 @@ const (
 	Timeouts        Kind = "timeouts"
 	Refusing        Kind = "refusing"
 	Denied          Kind = "denied"
+	ServerDenies    Kind = "server_denies"
+	ServerErrors    Kind = "server_errors"
 )
 
 // commonCauses names what can fail tasks at a healthy worker.
@@ -90,5 +92,29 @@ var poolRows = []Row{
 		Text:    "{{.function}}: its servers have denied the last {{.count}} requests, the latest with status {{.status}}",
 		Remedy: "check the key that the servers expect. They never get a caller's token for the balancer, " +
 			"so give their own key to their workers, with --forward-token-file",
+	},
+	{
+		Kind: ServerDenies, Area: PoolsArea, Severity: Severe, Subject: "worker_id",
+		Message: "an HTTP server denies the callers that the other servers accept",
+		Text: "{{.function}}: the server of {{.subject}} has denied its last {{.count}} requests, the latest with status " +
+			"{{.status}}, while other servers accept the same callers",
+		Remedy:  "give that server the same key as the others, and check the key that its worker sends. Otherwise drain it",
+		Command: ofSubject("drain"),
+	},
+	{
+		Kind: ServerErrors, Area: PoolsArea, Severity: Severe, Subject: "worker_id",
+		LogAfter: 5 * time.Second, // by then a server may be named
+		Message:  "over a fifth of the answers of an HTTP server have a status from 500",
+		Text: "{{.function}}: {{if .subject}}the server of {{.subject}} has failed {{.count}} of" +
+			"{{else}}its servers have failed {{.count}} of{{end}} {{.requests}} recent requests, the latest with status " +
+			"{{.status}}{{if .subject}}, while other servers do far better{{end}}",
+		Remedy: "{{if .subject}}see the log of that server, and repair or drain it" +
+			"{{else}}see the logs of the servers, and check the services that they use, and the requests{{end}}",
+		Command: func(f *Fact) []string {
+			if f.Subject == "" {
+				return nil
+			}
+			return ofSubject("drain")(f)
+		},
 	},
 }

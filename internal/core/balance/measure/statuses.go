@@ -38,7 +38,7 @@ type Statuses struct {
 func (s *Statuses) Add(now time.Time, status int) {
 	advance(&s.buckets, &s.step, now)
 	s.buckets[s.step%rateSteps][s.columnOf(status)]++
-	if status != 401 && status != 403 {
+	if !isDenial(status) {
 		s.denials = Denials{}
 		return
 	}

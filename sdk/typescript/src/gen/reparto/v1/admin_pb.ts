@@ -1020,6 +1020,8 @@ export type PoolProblem = Message<"reparto.v1.PoolProblem"> & {
    *   "timeouts": over a fifth of the calls time out, and no other kind explains that.
    *   "refusing": a limit or a full queue refuses most calls.
    *   "denied": the HTTP servers of the function answer every request with 401 or 403.
+   *   "server_denies": one HTTP server denies the callers that the others accept.
+   *   "server_errors": over a fifth of the answers of an HTTP server have a status from 500.
    *
    * @generated from field: string kind = 1;
    */
@@ -1031,7 +1033,8 @@ export type PoolProblem = Message<"reparto.v1.PoolProblem"> & {
   function: string;
 
   /**
-   * For "worker_failing" that worker, and for "too_many_slots" one of them.
+   * For "worker_failing" and "server_denies" that worker, and for "too_many_slots" one of them. For
+   * "server_errors", that worker if the other servers do far better.
    *
    * @generated from field: string worker_id = 3;
    */

@@ -15,7 +15,7 @@ func (o *settings) addClusterFlags(f *pflag.FlagSet) {
 	c := &o.Cluster
 	f.StringVar(&c.Node, "node", "", "with a postgres: store or --link: name of this balancer, which no other one has, except its replacement under --one-address; the default is the name of the host")
 	f.StringVar(&c.Name, "cluster", defaults.Cluster.Name, "with a postgres: store or --link: name of the group of balancers; others are refused or ignored")
-	f.DurationVar(&c.Lease, "lease", defaults.Cluster.Lease, "with a postgres: store: how long a balancer that hangs may be silent before another one adopts its tasks; a quarter of it if its connection has ended too; the same for all balancers")
+	f.DurationVar(&c.Lease, "lease", defaults.Cluster.Lease, "with a postgres: store: how long a balancer that hangs may be silent before another one adopts its tasks; a quarter of it if its connection has ended too; also how long a restart may take while jobs run; the same for all balancers")
 	f.BoolVar(&c.OneAddress, "one-address", false, "with a postgres: store: workers reach this balancer and its replacement under one address, so a stop beside the replacement does not wait for durable tasks")
 	f.IntVar(&c.Connections, "pg-connections", defaults.Cluster.Connections, "with a postgres: store: connections to the database for reading; up to five more are for writing and for messages, and three under load if the server has plenty")
 	f.StringVar(&o.Link.URL, "link", "", "exchange tasks with other balancers so that they run where workers are free: 'store' for the PostgreSQL of --store, or RabbitMQ at amqp://USER:PASSWORD@HOST/VHOST or amqps://…")

@@ -34,6 +34,5 @@ func (s *Server) warnIfNeverReplaced() {
 
 // replacedAsOne reports whether the balancer works alone, except beside its replacement; see Cluster.OneAddress.
 func (o *Options) replacedAsOne() bool {
-	linked := o.Link.URL != "" || o.Link.Transport != nil
-	return o.Cluster.OneAddress && !linked && !o.embedded()
+	return o.Cluster.OneAddress && !o.linked() && !o.embedded()
 }

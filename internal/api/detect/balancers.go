@@ -70,7 +70,7 @@ func (n *Neighbours) detect(found problem.Findings, nodes []dispatch.NodeInfo) {
 	unadopted := 0
 	for _, node := range nodes {
 		isSilent := node.Link != nil && !node.Link.Connected && !node.Link.Draining
-		if node.Name == "" {
+		if node.Name == "" && !node.Reserved {
 			unadopted += max(node.Tasks, 0)
 		} else if isSilent && linkError == nil {
 			found.Add(problem.Fact{Kind: problem.PeerSilent, Subject: node.Name})

@@ -31,7 +31,7 @@ type Options struct {
 	RegisterLimit time.Duration
 	// AwaitClaimed delays a registration until the backend has the tasks that it claims. An error refuses the
 	// registration. Default: there is no delay.
-	AwaitClaimed func(context.Context, []dispatch.Claim) error
+	AwaitClaimed func(context.Context, *dispatch.Registration) error
 	// DrainTimeout is how long the context of Drain lasts. From then on, no relayed call stays open for longer.
 	DrainTimeout time.Duration
 	// MinPing is the shortest interval at which a peer may send pings. A peer that sends

@@ -30,6 +30,15 @@ type Offer struct {
 	Reserved map[Bidder]int
 }
 
+// OfferOf returns the Offer of the workers that register like this one, without free slots.
+func OfferOf(r *Registration) Offer {
+	return Offer{
+		Functions: sortedCopy(r.Functions), Repeatable: sortedCopy(r.Repeatable), Exclusive: sortedCopy(r.Exclusive),
+		MaxPayload: r.MaxPayload, Notes: r.Notes, Saves: r.Saves, Pages: r.Pages, Repeats: r.Repeats,
+		Forwards: r.Forwards, Tag: r.Tag,
+	}
+}
+
 // offers groups the workers of this balancer, so that changes are noticed which other
 // balancers must know. Workers that are always busy cost nothing.
 type offers struct {

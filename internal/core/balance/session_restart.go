@@ -61,7 +61,7 @@ func (s *State) SawRunning(c Claim) bool {
 		return true
 	}
 	past := e.findPast(c.Token, c.Attempt)
-	return past != nil && !past.lastHeard.IsZero()
+	return past != nil && !past.lastHeard.IsZero() && !past.predates
 }
 
 // Reconnects reports whether the session's worker keeps its assignments when the balancer

@@ -116,6 +116,7 @@ type pastAttempt struct {
 	counted     bool    // counted in entry.lost
 	blamed      bool    // counted in entry.lossesSinceFailure
 	notBlamed   bool    // not blamed for the loss: its worker was draining, or had a suspect on trial
+	predates    bool    // an earlier process has assigned it; see RestoreForeign
 	overdue     overdue // of its assignment, when it was lost
 	company     lostCompany
 	began       time.Time // when it was assigned

@@ -30,7 +30,7 @@ func (b *Backend) CancelTask(ctx context.Context, id string) (*task.Record, erro
 	if err := b.c.sendCancel(ctx, r); err != nil {
 		return nil, &dispatch.StoreError{Cause: err}
 	}
-	limited, cancel := context.WithTimeout(ctx, b.c.opt.AnswerLimit)
+	limited, cancel := b.c.mail.Limit.Begin(ctx)
 	defer cancel()
 	holder := b.c.holderName(r.Journal.ID)
 	r, err = b.WaitTask(limited, id)

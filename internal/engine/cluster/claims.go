@@ -35,7 +35,8 @@ var errClaimsOnTheirWay = errors.New("the tasks of this worker have yet to come 
 // The wait is limited to the shorter of Options.AnswerLimit and a quarter of ClaimWindow (the time that workers have to
 // reconnect). If the takeover lasts longer, AwaitClaimed returns a *dispatch.StoreError, and the worker must register
 // again.
-func (c *Cluster) AwaitClaimed(ctx context.Context, claims []dispatch.Claim) error {
+func (c *Cluster) AwaitClaimed(ctx context.Context, worker *dispatch.Registration) error {
+	claims := worker.Running
 	// Don't read the store if there is nothing to take over. In particular, a worker that reconnects to the same
 	// balancer has little time before its tasks are reassigned, and a slow store could use that time up.
 	if len(claims) == 0 || c.hasLoadedAll() || c.local.SawRunning(claims) {
@@ -44,7 +45,7 @@ func (c *Cluster) AwaitClaimed(ctx context.Context, claims []dispatch.Claim) err
 	window := c.local.Limits().ClaimWindow
 	ctx, cancel := context.WithTimeout(ctx, min(c.opt.AnswerLimit, window/4))
 	defer cancel()
-	absent := c.absentByJournal(ctx, claims)
+	absent := c.absentByJournal(ctx, worker)
 	for _, journal := range slices.Sorted(maps.Keys(absent)) {
 		wait := claimWait{c: c, journal: journal, absent: absent[journal]}
 		if !wait.run(ctx) && wait.mayGoOn(window) {
@@ -67,10 +68,11 @@ func (c *Cluster) hasLoadedAll() bool {
 }
 
 // absentByJournal picks, among the tasks that a reconnecting worker reports, the unfinished ones that this balancer
-// does not have yet. It groups them by the ID of their node journal (one balancer's share of the store).
-func (c *Cluster) absentByJournal(ctx context.Context, claims []dispatch.Claim) map[uint32][]dispatch.Claim {
+// does not have yet. It groups them by the ID of their node journal (one balancer's share of the store). It leaves
+// out the tasks that Options.Reclaim restores, since those stay with their balancers.
+func (c *Cluster) absentByJournal(ctx context.Context, worker *dispatch.Registration) map[uint32][]dispatch.Claim {
 	byID := map[string][]dispatch.Claim{}
-	for _, claim := range claims {
+	for _, claim := range worker.Running {
 		if task.CheckID(claim.TaskID) == nil && !c.local.Holds(claim.TaskID) {
 			byID[claim.TaskID] = append(byID[claim.TaskID], claim)
 		}
@@ -83,6 +85,7 @@ func (c *Cluster) absentByJournal(ctx context.Context, claims []dispatch.Claim) 
 		if err != nil {
 			break
 		}
+		records = c.reclaim(ctx, worker, records)
 		for i := range records {
 			if r := &records[i]; !r.State.Terminal() {
 				absent[r.Journal.ID] = append(absent[r.Journal.ID], byID[r.ID]...)
@@ -112,6 +115,11 @@ func (w *claimWait) run(ctx context.Context) (decided bool) {
 	defer check.Stop()
 	for !w.isOver() {
 		if adopted, _ := w.c.journalState(w.journal); !adopted {
+			if slices.ContainsFunc(w.absent, isRunning) {
+				w.c.endReservation(w.journal)
+			} else if w.c.holder(w.journal).AwaitsRestart() {
+				return true // the worker has only results, which wait in the mail of the restarting balancer
+			}
 			w.c.hurryBeats(2 * hurriedInterval)
 			w.ask(ctx, w.c.holder(w.journal).Holder, question)
 		}

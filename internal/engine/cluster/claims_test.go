@@ -30,7 +30,7 @@ func withClaim(t *testing.T, test func(t *testing.T, holder, other *balancer, cl
 func (b *balancer) awaitClaimed(t *testing.T, claims []dispatch.Claim) (took time.Duration, refusals int) {
 	t.Helper()
 	began := time.Now()
-	for b.c.AwaitClaimed(t.Context(), claims) != nil {
+	for b.c.AwaitClaimed(t.Context(), &dispatch.Registration{Running: claims}) != nil {
 		if refusals++; refusals > 100 {
 			t.Fatal("the worker is refused for ever")
 		}

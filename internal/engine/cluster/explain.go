@@ -56,7 +56,8 @@ func (b *Backend) ExplainTask(ctx context.Context, id string) (*dispatch.Explana
 		return x, nil
 	}
 	x.Holder = c.holderName(journal)
-	if c.send(ctx, journal, mail.AskExplanation, message{ID: id, From: c.ownJournal(), Question: number}) != nil {
+	x.HolderRestarts = c.holder(journal).AwaitsRestart()
+	if x.HolderRestarts || c.send(ctx, journal, mail.AskExplanation, message{ID: id, From: c.ownJournal(), Question: number}) != nil {
 		return x, nil
 	}
 	limit := time.NewTimer(c.opt.AnswerLimit)

@@ -8,18 +8,23 @@ import (
 )
 
 // Nodes returns the balancers that hold journals, as of the last beat. Journals that no
-// balancer holds are in an entry without a name.
+// balancer holds are in entries without a name: one for the reserved ones, and one for the others.
 func (c *Cluster) Nodes() []dispatch.NodeInfo {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	var nodes []dispatch.NodeInfo
-	places := map[string]int{}
+	type group struct {
+		holder   string
+		reserved bool
+	}
+	places := map[group]int{}
 	for _, j := range c.journals {
-		i, known := places[j.Holder]
+		g := group{j.Holder, j.AwaitsRestart()}
+		i, known := places[g]
 		if !known {
 			i = len(nodes)
-			places[j.Holder] = i
-			node := dispatch.NodeInfo{LastBeat: -1}
+			places[g] = i
+			node := dispatch.NodeInfo{LastBeat: -1, Reserved: g.reserved}
 			if j.Holder != "" { // else the name is that of the last one
 				node = dispatch.NodeInfo{Name: j.HolderName, Address: j.Address, Build: j.Build, Self: j.Mine, Connected: j.Connected, LastBeat: -1}
 			}

@@ -2,6 +2,8 @@ package cluster
 
 import (
 	"cmp"
+	"maps"
+	"slices"
 	"time"
 
 	"reparto/internal/core/task"
@@ -16,6 +18,9 @@ type adoptionRule struct {
 	contact, first, last time.Time
 	session              string // see task.JournalInfo
 	beats                map[uint32]lastBeat
+	// claimed has the reserved journals of which a worker has brought running tasks to this balancer. An entry is
+	// deleted when its journal has another holder.
+	claimed map[task.Journal]bool
 }
 
 // lastBeat is the last change of a journal, and when it was seen.
@@ -27,7 +32,7 @@ type lastBeat struct {
 }
 
 func newAdoptionRule(lease time.Duration) adoptionRule {
-	return adoptionRule{lease: lease, beats: map[uint32]lastBeat{}}
+	return adoptionRule{lease: lease, beats: map[uint32]lastBeat{}, claimed: map[task.Journal]bool{}}
 }
 
 // interval returns the time between two beats.
@@ -46,7 +51,7 @@ func (r *adoptionRule) grace() time.Duration { return r.lease / 4 }
 func (r *adoptionRule) interrupted() { r.contact = time.Time{} }
 
 // observe takes the journals that a beat returned. It returns those to adopt now, and when
-// the next one may be due; zero if none.
+// the next one may be due; zero if none. It clears Reserved in the journals whose reservations are over.
 func (r *adoptionRule) observe(now time.Time, journals []task.JournalInfo) (adopt []task.JournalInfo, next time.Time) {
 	if r.contact.IsZero() || now.Sub(r.last) > r.liveTimeout() { // a process that was suspended sees old beats too
 		r.contact = now
@@ -62,22 +67,35 @@ func (r *adoptionRule) observe(now time.Time, journals []task.JournalInfo) (adop
 		}
 	}
 	turn := time.Duration(r.turn(now, journals)) * r.interval()
-	for _, j := range journals {
+	maps.DeleteFunc(r.claimed, func(claimed task.Journal, _ bool) bool {
+		return !slices.ContainsFunc(journals, func(j task.JournalInfo) bool { return j.Journal == claimed })
+	})
+	for i := range journals {
+		j := &journals[i]
 		if j.Mine {
+			j.Reserved = false
 			continue
 		}
-		due := r.due(&j)
-		if j.Epoch > 0 { // else it has homes that were handed over, and the stopping balancer must not take a turn
+		j.Reserved = j.Reserved && !r.claimed[j.Journal]
+		due := r.due(j)
+		j.Reserved = j.Reserved && due.After(now)
+		// A journal of the epoch 0 has homes that were handed over, and the stopping balancer must not take a turn.
+		takesTurns := j.Epoch > 0 && !r.claimed[j.Journal]
+		if takesTurns {
 			due = due.Add(turn)
 		}
 		if !due.After(now) {
-			adopt = append(adopt, j)
+			adopt = append(adopt, *j)
 		} else if next.IsZero() || due.Before(next) {
 			next = due
 		}
 	}
 	return adopt, next
 }
+
+// endReservation reports that a worker has brought running tasks of a reserved journal to this balancer. The worker
+// will not return to the journal's last holder, and waits here. So this balancer adopts the journal before all others.
+func (r *adoptionRule) endReservation(j task.Journal) { r.claimed[j] = true }
 
 // unrenewed returns the journals whose holders don't count as live.
 func (r *adoptionRule) unrenewed(now time.Time) (ids []uint32) {
@@ -92,11 +110,11 @@ func (r *adoptionRule) unrenewed(now time.Time) (ids []uint32) {
 // due returns when a journal may be adopted, if nothing changes until then.
 func (r *adoptionRule) due(j *task.JournalInfo) time.Time {
 	since := r.beats[j.ID].seen
-	if j.Holder == "" { // it was given back
+	if j.Holder == "" && !j.Reserved { // it was given back
 		return since
 	}
 	due := since.Add(r.lease)
-	if !j.Connected {
+	if !j.Connected && !j.Reserved {
 		due = since.Add(r.grace())
 	}
 	// The store may have failed just before this balancer started. A holder that has beaten since is over that.

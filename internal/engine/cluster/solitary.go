@@ -12,7 +12,7 @@ import (
 type company struct {
 	mu        sync.Mutex
 	connected bool     // another balancer has had a session at the store
-	journals  []uint32 // the journals that other balancers hold
+	journals  []uint32 // the journals that other balancers hold or have reserved
 }
 
 func (m *company) see(all []task.JournalInfo) {
@@ -20,7 +20,7 @@ func (m *company) see(all []task.JournalInfo) {
 	defer m.mu.Unlock()
 	m.journals = m.journals[:0]
 	for _, j := range all {
-		if !j.Mine && j.Holder != "" {
+		if j.AwaitsRestart() || !j.Mine && j.Holder != "" {
 			m.connected = m.connected || j.Connected
 			m.journals = append(m.journals, j.ID)
 		}

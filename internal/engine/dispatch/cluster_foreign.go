@@ -17,6 +17,8 @@ type ForeignSubmission struct {
 	Submission
 	// Bidder is the owner. The task may take a slot that is reserved for it.
 	Bidder Bidder
+	// OwnersToken is the token of the owner's attempt, if a shared store has the task; otherwise 0. See ForeignToken.
+	OwnersToken uint64
 	// Trial is the task's Origin.Trial: it is above 0 if the owner suspects the task of crashing workers.
 	Trial time.Duration
 	// TakesSaves passes the saves of the task to its waiter, a SaveWaiter.
@@ -53,6 +55,9 @@ func (d *Dispatcher) SubmitForeign(w Waiter, batch []ForeignSubmission) {
 		}
 		b.Ticket = ticket(ref, b.Number)
 		d.wait(w, b.Ticket)
+		if b.OwnersToken != 0 {
+			d.state.Handovers.UseForeignToken(ref, b.OwnersToken)
+		}
 		if b.TakesSaves {
 			d.state.SendSavesToOwner(ref, b.StoredCall)
 			d.delivery.seeds.put(ref, foreignSeed{b.KeySeed, b.EnqueuedMicros})
@@ -63,6 +68,27 @@ func (d *Dispatcher) SubmitForeign(w Waiter, batch []ForeignSubmission) {
 	}
 	d.settle()
 	clear(d.delivery.seeds)
+}
+
+// ForeignToken returns the token under which a worker runs a task with ForeignSubmission.OwnersToken.
+func ForeignToken(ofOwner uint64) uint64 { return balance.ForeignToken(ofOwner) }
+
+// OfferOf returns the Offer of the workers that register like this one, without free slots.
+func OfferOf(r *Registration) Offer { return balance.OfferOf(r) }
+
+// RestoreForeign is SubmitForeign for a task that a worker has got before this balancer's restart, and is about to
+// claim. The task needs OwnersToken and TakesSaves, and no content.
+func (d *Dispatcher) RestoreForeign(w Waiter, b *ForeignSubmission, worker *Registration) Ticket {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.reconcile()
+	b.Task.Deadline = d.deadline(b.Task.Deadline)
+	ref := d.state.Handovers.RestoreForeign(d.now(), &b.Task, b.OwnersToken, worker)
+	d.state.SendSavesToOwner(ref, b.StoredCall)
+	t := ticket(ref, b.Number)
+	d.wait(w, t)
+	d.settle()
+	return t
 }
 
 // startForeign passes a foreign task to the state. The caller holds d.mu.

@@ -14,6 +14,8 @@ type NodeInfo struct {
 	// tasks in them.
 	Journals []task.Journal
 	Tasks    int
+	// Reserved means that no balancer holds the journals, because those that have reserved them are restarting.
+	Reserved bool
 	// Self means that this is the balancer that was asked.
 	Self bool
 	// Connected means that the database has a session of it. LastBeat is how long ago its

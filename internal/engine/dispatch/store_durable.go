@@ -63,6 +63,8 @@ type Explanation struct {
 	// Holder is another balancer that holds the task and has not answered. Then only
 	// Record is set as well.
 	Holder string
+	// HolderRestarts means that Holder has stopped, and has reserved the task until its restart.
+	HolderRestarts bool `json:"-"`
 	// Unread says that the task can't be brought into memory. Then only Record and Stalls are set.
 	Unread bool `json:",omitempty"`
 	// Stalls are those that may delay the task.

@@ -19,7 +19,7 @@ import (
 const retryPause = 25 * time.Millisecond
 
 // Enqueue is like the dispatcher's, but stores each task at the home of its function. If that does
-// not answer within Options.AnswerLimit, the task gets a *dispatch.StoreError, and may still be
+// not answer within the mail.AnswerLimit, the task gets a *dispatch.StoreError, and may still be
 // stored.
 //
 // A task is sent only once those of its dependencies are stored that may go to another balancer.
@@ -66,7 +66,7 @@ func (r *Router) enqueuePart(ctx context.Context, batch []dispatch.Enqueuing, gr
 	if len(open) == 0 {
 		return
 	}
-	limited, cancel := context.WithTimeout(ctx, r.opt.AnswerLimit)
+	limited, cancel := r.box.Limit.Begin(ctx)
 	defer cancel()
 	for {
 		r.distribute(ctx, limited, open)

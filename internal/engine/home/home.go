@@ -37,8 +37,6 @@ type Beat struct {
 
 // Options configure a Router. All fields are required.
 type Options struct {
-	// AnswerLimit is how long a call waits for the home of its task.
-	AnswerLimit time.Duration
 	// BeatInterval is the time between two beats.
 	BeatInterval time.Duration
 	// BeatSoon asks for a beat before its time. It must not block.

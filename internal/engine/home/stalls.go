@@ -62,7 +62,7 @@ func (r *Router) reportStalls() {
 func (r *Router) stall(h dispatch.Home) (state, holder string) {
 	j := r.box.Journal(h.Journal)
 	switch {
-	case h.Here:
+	case h.Here, j.AwaitsRestart():
 		return "", ""
 	case j.Holder == "":
 		return "unheld", ""

@@ -20,7 +20,7 @@ func (r *Router) RetryTask(ctx context.Context, id string, opt dispatch.RetryOpt
 		NoRepeats: opt.Limits.NoRepeats, NoUndone: opt.Limits.NoUndone,
 	}
 	t, err := r.retryHere(ctx, q) // before the time limit begins, since it may read a large run
-	limited, cancel := context.WithTimeout(ctx, r.opt.AnswerLimit)
+	limited, cancel := r.box.Limit.Begin(ctx)
 	defer cancel()
 	for {
 		if errors.Is(err, dispatch.ErrNotHome) {

@@ -25,6 +25,7 @@ import (
 // Backend accepts tasks and workers. It is a dispatch.Dispatcher or a decorator of it.
 type Backend interface {
 	SubmitForeign(w dispatch.Waiter, batch []dispatch.ForeignSubmission)
+	RestoreForeign(w dispatch.Waiter, b *dispatch.ForeignSubmission, worker *dispatch.Registration) dispatch.Ticket
 	Abandon(w dispatch.Waiter, tickets ...dispatch.Ticket)
 	Stop(t dispatch.Ticket, reason string)
 	Progress(tickets []dispatch.Ticket) []dispatch.Progress
@@ -67,6 +68,7 @@ type Link struct {
 	buffers
 	// As an owner of tasks:
 	peers         map[string]*peer // by address
+	restarting    restartingPeers
 	journals      []task.Journal
 	blobTag       string
 	conversations uint64
@@ -77,6 +79,8 @@ type Link struct {
 	running table.Of[*foreign]
 	numbers uint64          // the last one in running
 	bidders dispatch.Bidder // the last one
+	// restartsWithin is the argument of ExpectRestart; 0 before that call.
+	restartsWithin time.Duration
 }
 
 // buffers are the slices that a Link reuses to avoid allocations.
@@ -188,6 +192,7 @@ func (l *Link) tick() {
 		p.bid()
 		p.check(now)
 	}
+	l.restarting.check(now)
 	for _, o := range l.owners {
 		o.check(now)
 	}
@@ -207,9 +212,12 @@ func (l *Link) leave() {
 	for _, p := range l.peers {
 		p.flushAcks()
 	}
-	l.send("", &linkpb.Message{Report: &linkpb.Report{Name: l.opt.Name, Leaving: true}})
+	l.send("", &linkpb.Message{Report: l.lastReport()})
 	for _, p := range l.peers {
 		p.leave("this balancer stops")
+	}
+	for _, p := range l.restarting {
+		p.endSessions(dispatch.ErrGone)
 	}
 	for _, o := range l.owners {
 		l.backend.DropBids(o.bidder)

@@ -59,30 +59,7 @@ func (l *Link) readOffers() {
 	clear(o.keys)
 	clear(o.reserved)
 	for _, f := range l.backend.Offers() {
-		key := fmt.Sprint(f.MaxPayload, f.Functions, f.Repeatable, f.Exclusive,
-			f.Notes, f.Saves, f.Pages, f.Repeats, f.Forwards, f.Tag)
-		known := o.known[key]
-		if known == nil {
-			o.last++
-			known = &linkpb.Offer{
-				Id:              o.last,
-				Functions:       f.Functions,
-				Repeatable:      f.Repeatable,
-				Exclusive:       f.Exclusive,
-				Notes:           f.Notes,
-				Saves:           f.Saves,
-				Pages:           f.Pages,
-				Repeats:         f.Repeats,
-				Forwards:        f.Forwards,
-				Tag:             f.Tag,
-				MaxPayloadBytes: int64(f.MaxPayload),
-				MaxBlobBytes:    int64(f.MaxPayload),
-			}
-			if o.known == nil {
-				o.known = map[string]*linkpb.Offer{}
-			}
-			o.known[key] = known
-		}
+		known := o.of(f)
 		if known.MaxPayloadBytes == 0 {
 			known.MaxPayloadBytes = int64(l.maxPayloadOf(f.Functions))
 		}
@@ -94,6 +71,35 @@ func (l *Link) readOffers() {
 	}
 	o.read = time.Now()
 	o.cost = o.read.Sub(began)
+}
+
+// of returns the message for an offer, which is the same value each time. It has no free slots until readOffers.
+func (o *offers) of(f dispatch.Offer) *linkpb.Offer {
+	key := fmt.Sprint(f.MaxPayload, f.Functions, f.Repeatable, f.Exclusive,
+		f.Notes, f.Saves, f.Pages, f.Repeats, f.Forwards, f.Tag)
+	known := o.known[key]
+	if known == nil {
+		o.last++
+		known = &linkpb.Offer{
+			Id:              o.last,
+			Functions:       f.Functions,
+			Repeatable:      f.Repeatable,
+			Exclusive:       f.Exclusive,
+			Notes:           f.Notes,
+			Saves:           f.Saves,
+			Pages:           f.Pages,
+			Repeats:         f.Repeats,
+			Forwards:        f.Forwards,
+			Tag:             f.Tag,
+			MaxPayloadBytes: int64(f.MaxPayload),
+			MaxBlobBytes:    int64(f.MaxPayload),
+		}
+		if o.known == nil {
+			o.known = map[string]*linkpb.Offer{}
+		}
+		o.known[key] = known
+	}
+	return known
 }
 
 // maxPayloadOf returns the largest payload for workers that offer these functions, and have no limit of their own.

@@ -87,7 +87,7 @@ func inWorld(t *testing.T, test func(*testing.T, *world)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		w, log := &world{holder: "b", state: task.Queued}, slog.New(slog.DiscardHandler)
-		w.Watcher = New(w, mail.NewBox(w, w, time.Second, log), func(string) (here bool) {
+		w.Watcher = New(w, mail.NewBox(w, w, &mail.AnswerLimit{Usual: time.Second}, log), func(string) (here bool) {
 			w.do(func() { here = w.here })
 			return here
 		}, log)

@@ -130,7 +130,7 @@ func TestOpen_ProcessWithAdoptedJournalWasKilled_TakesAllBack(t *testing.T) {
 	b.session.Reset()
 	testkit.Eventually(t, "the session has ended", func() bool { return !journalOf(t, b, observer).Connected })
 	again := open(t, url, "b")
-	if ids, _, err := again.journals(); err != nil || !slices.Equal(ids, []int32{int32(a.own), int32(b.own)}) || again.own != b.own {
+	if ids, _, err := again.journals(); err != nil || !slices.Equal(ids, []int32{int32(a.own), int32(b.own)}) || again.own != a.own {
 		t.Errorf("it holds the journals %v, and %d for new tasks, %v", ids, again.own, err)
 	}
 }

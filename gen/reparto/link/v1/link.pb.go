@@ -30,6 +30,9 @@
 // of the conversation, and the owner opens a new one with a higher number. What Running
 // does not list never arrived, or has been forgotten, so the owner takes those tasks back.
 // The peer sends all results again that were not acknowledged.
+//
+// RESTART. A peer that stops may leave durable tasks running at its workers; see `restarts_within_ms`. Its
+// next process restores each from the shared store when the worker claims it, and sends Resume.
 
 package linkv1
 
@@ -180,6 +183,9 @@ type Report struct {
 	WorkerDraining bool `protobuf:"varint,9,opt,name=worker_draining,json=workerDraining,proto3" json:"worker_draining,omitempty"`
 	// Its workers with a tag that take no tasks now, and so are not in `offers`. Their tasks wait for them.
 	Away []*AwayWorker `protobuf:"bytes,10,rep,name=away,proto3" json:"away,omitempty"`
+	// Set with `leaving` if its workers still run tasks with a node journal. If a balancer of the same name
+	// reports within this time, it lists these tasks in a later Running. 0: the tasks have ended.
+	RestartsWithinMs uint32 `protobuf:"varint,11,opt,name=restarts_within_ms,json=restartsWithinMs,proto3" json:"restarts_within_ms,omitempty"`
 	// Changes when the balancer's Descriptions do. 0: it has none.
 	Descriptions  uint64 `protobuf:"varint,20,opt,name=descriptions,proto3" json:"descriptions,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -277,6 +283,13 @@ func (x *Report) GetAway() []*AwayWorker {
 		return x.Away
 	}
 	return nil
+}
+
+func (x *Report) GetRestartsWithinMs() uint32 {
+	if x != nil {
+		return x.RestartsWithinMs
+	}
+	return 0
 }
 
 func (x *Report) GetDescriptions() uint64 {
@@ -3010,7 +3023,7 @@ func (x *Slots) GetReserved() int32 {
 	return 0
 }
 
-// Resume asks the owner for a new Hello, because an Assign is missing.
+// Resume asks the owner for a new Hello, because an Assign is missing, or the peer has restored a task.
 type Resume struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Conversation  uint64                 `protobuf:"varint,1,opt,name=conversation,proto3" json:"conversation,omitempty"`
@@ -3214,7 +3227,7 @@ const file_reparto_link_v1_link_proto_rawDesc = "" +
 	"\aresults\x18\x06 \x01(\v2\x18.reparto.link.v1.ResultsR\aresults\x12/\n" +
 	"\x06resume\x18\a \x01(\v2\x17.reparto.link.v1.ResumeR\x06resume\x125\n" +
 	"\bdescribe\x18\x14 \x01(\v2\x19.reparto.link.v1.DescribeR\bdescribe\x12A\n" +
-	"\fdescriptions\x18\x15 \x01(\v2\x1d.reparto.link.v1.DescriptionsR\fdescriptions\"\xe4\x02\n" +
+	"\fdescriptions\x18\x15 \x01(\v2\x1d.reparto.link.v1.DescriptionsR\fdescriptions\"\x92\x03\n" +
 	"\x06Report\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12.\n" +
 	"\x06offers\x18\x02 \x03(\v2\x16.reparto.link.v1.OfferR\x06offers\x12\x1a\n" +
@@ -3226,7 +3239,8 @@ const file_reparto_link_v1_link_proto_rawDesc = "" +
 	"sharedFate\x12'\n" +
 	"\x0fworker_draining\x18\t \x01(\bR\x0eworkerDraining\x12/\n" +
 	"\x04away\x18\n" +
-	" \x03(\v2\x1b.reparto.link.v1.AwayWorkerR\x04away\x12\"\n" +
+	" \x03(\v2\x1b.reparto.link.v1.AwayWorkerR\x04away\x12,\n" +
+	"\x12restarts_within_ms\x18\v \x01(\rR\x10restartsWithinMs\x12\"\n" +
 	"\fdescriptions\x18\x14 \x01(\x04R\fdescriptionsJ\x04\b\x06\x10\aR\n" +
 	"takes_bids\"<\n" +
 	"\n" +

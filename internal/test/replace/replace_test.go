@@ -60,16 +60,29 @@ func TestDeploy_JobsOutlastTheDrain_RestartAsTheManualSays(t *testing.T) {
 		begin    setUp
 		restarts int
 	}{
-		"a directory":  {inDirectory, 0},
-		"one balancer": {lone(), 0},
-		"several":      {several("--claim-window", "2s"), longJobs},
-		"linked":       {several("--claim-window", "2s", "--link", "store", "--handover-after", "1m"), longJobs},
-		"embedded":     {embedded, longJobs},
+		"a directory":    {inDirectory, 0},
+		"one balancer":   {lone(), 0},
+		"behind a proxy": {behindProxy, 0},
+		"a new name":     {restartedAs("c", "--claim-window", "2s", "--lease", "6s"), longJobs},
+		"embedded":       {embedded, longJobs},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			s := &site{TB: t, languages: onlyGo(), drainTimeout: 2 * time.Second}
 			s.wantRestarts(c.restarts, c.begin)
+		})
+	}
+}
+
+func TestRoll_BalancerReturnsUnderItsName_NoJobRestartsInAnySDK(t *testing.T) {
+	testkit.Long(t)
+	t.Parallel()
+	for name, begin := range map[string]setUp{"own workers": several(), "workers of the other": handedOver} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := &site{TB: t, languages: allLanguages(t), drainTimeout: 2 * time.Second}
+			s.flags = []string{"--lease", "1m"} // a busy machine may start the balancer slowly
+			s.wantRestarts(0, begin)
 		})
 	}
 }
@@ -87,6 +100,8 @@ func BenchmarkDeploy(b *testing.B) {
 		{"lone", lone()},
 		{"several", several()},
 		{"linked", several("--link", "store")},
+		{"handed-over", handedOver},
+		{"new-name", restartedAs("c")},
 		{"embedded", embedded},
 	} {
 		b.Run(c.name, func(b *testing.B) {

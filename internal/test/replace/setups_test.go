@@ -67,26 +67,74 @@ func (s *site) awaitSecond(address string) {
 	})
 }
 
-// several sets up two balancers, each with workers. The deploy stops one balancer, and starts it again after the other
-// has taken over its jobs, as in a rolling update with the Helm chart.
-func several(flags ...string) setUp {
+// A pair is two balancers on PostgreSQL. The clients begin at the balancer a.
+type pair struct {
+	*site
+	a, b balancer
+}
+
+// startPair starts two balancers on one database, and waits until they have seen each other.
+func (s *site) startPair(flags []string) pair {
+	s.flags = slices.Concat(s.flags, flags, []string{"--store", servers.SharedPostgres(s).Database(s)})
+	p := pair{site: s}
+	p.a = s.startBalancer("--node", "a", "--grpc", testkit.FreePort(s))
+	p.b = s.startBalancer("--node", "b", "--grpc", testkit.FreePort(s))
+	s.awaitSecond(p.a.address)
+	s.awaitSecond(p.b.address)
+	s.front = servers.NewRelay(s, p.a.address)
+	return p
+}
+
+// startWorkers starts a worker in each language, which knows only this balancer.
+func (p pair) startWorkers(at balancer) {
+	p.startAll("worker", at.address)
+	at.WaitLines(len(p.languages), "worker registered")
+}
+
+// restart stops a balancer, and starts one with the given name at its address.
+func (p pair) restart(old balancer, name string) {
+	stop(old.Process)
+	p.startBalancer("--node", name, "--grpc", old.address)
+}
+
+// several sets up two balancers, each with workers. The deploy restarts one balancer under its name, as in a rolling
+// update with the Helm chart.
+func several(flags ...string) setUp { return restartedAs("a", flags...) }
+
+// restartedAs is several with the name under which the balancer starts again.
+func restartedAs(name string, flags ...string) setUp {
 	return func(s *site) func() {
-		s.flags = slices.Concat(s.flags, flags, []string{"--store", servers.SharedPostgres(s).Database(s)})
-		identity := []string{"--node", "a", "--grpc", testkit.FreePort(s)}
-		a, b := s.startBalancer(identity...), s.startBalancer("--node", "b")
-		s.awaitSecond(a.address)
-		s.front = servers.NewRelay(s, a.address)
-		s.startAll("worker", a.address)
-		a.WaitLines(len(s.languages), "worker registered")
-		s.startAll("worker", b.address)
-		b.WaitLines(len(s.languages), "worker registered")
+		p := s.startPair(flags)
+		p.startWorkers(p.a)
+		p.startWorkers(p.b)
 		s.startAll("client", s.front.Address)
 		return func() {
-			s.front.Redirect(b.address)
-			stop(a.Process)
-			b.WaitLine("tasks adopted")
-			s.startBalancer(identity...)
+			s.front.Redirect(p.b.address)
+			p.restart(p.a, name)
 		}
+	}
+}
+
+// handedOver sets up two linked balancers. One has the clients, and the other has the workers. The deploy restarts the
+// balancer of the workers.
+func handedOver(s *site) func() {
+	p := s.startPair([]string{"--link", "store"})
+	p.startWorkers(p.b)
+	s.startAll("client", s.front.Address)
+	return func() { p.restart(p.b, "b") }
+}
+
+// behindProxy sets up two balancers whose workers and clients all connect through one proxy. The deploy restarts the
+// balancer that they have used, so they move to the other one.
+func behindProxy(s *site) func() {
+	p := s.startPair(nil)
+	s.startAll("worker", s.front.Address)
+	s.startAll("client", s.front.Address)
+	return func() {
+		s.front.Redirect(p.b.address)
+		stop(p.a.Process)
+		p.b.WaitLine("adopting the tasks")
+		s.startBalancer("--node", "a")
 	}
 }
 

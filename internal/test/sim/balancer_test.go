@@ -99,6 +99,7 @@ func (b *balancer) shareStore(l *life, o *server.Options) (closeStore func(), _ 
 	s.lanes = &laneWriter{b: b, dice: diceOf(b.w.plan.Seed, "lanes of "+l.name)}
 	report := func(format string, args ...any) { b.w.findings.report(callsAreBounded, nil, format, args...) }
 	s.Rename(b.name)
+	s.TakeReserved()
 	o.Cluster.Store = observedSharedStore{boundedStore{s, report}, b}
 	if !l.atDeath(func() { b.server.Store(nil); s.disconnect() }) {
 		s.disconnect()

@@ -49,6 +49,7 @@ const (
 	wholeStream           promise = "30 a streamed answer is whole, or ends with an error"
 	noOverlap             promise = "a job does not run beside its own retry"
 	deployRestartsNothing promise = "replacing a lone balancer restarts no job"
+	rollRestartsNothing   promise = "rolling the balancers restarts no job"
 	invariant             promise = "the core's invariants"
 	harness               promise = "the simulation's own set-up"
 )
@@ -147,7 +148,7 @@ func (f *findings) checkTask(s *story) {
 		f.checkSignalsStay, f.checkSignalsTaken, f.checkTimeoutsStay, f.checkCleanUp, f.checkRewinds,
 		f.checkCleanUpComesLast, f.checkCleanUpsUnspent, f.checkStepsRunOnce,
 		f.checkKeySeeds, f.checkFailuresShown, f.checkFailuresRepeated, f.checkChildOutcomes,
-		f.checkDeploysRestartNothing, f.checkStream,
+		f.checkDeploysRestartNothing, f.checkRollsRestartNothing, f.checkStream,
 	} {
 		check(s)
 	}

@@ -79,6 +79,7 @@ const (
 	smallWrites   feature = "small writes" // as after timeouts: each write is divided as far as its changes allow
 	replicas      feature = "replicas"     // see plan.Replicas
 	deploys       feature = "deploys"      // see deploys_test.go
+	rolls         feature = "rolls"        // see rolls_test.go
 	merges        feature = "merges"       // see merges_test.go
 	streams       feature = "streams"      // see streams_test.go
 	relays        feature = "relays"       // see relays_test.go
@@ -92,7 +93,7 @@ var featureShares = map[feature]int{
 	ticks: 40, output: 40, owners: 50, backlogs: 30, reminders: 40, probes: 40, runs: 25, questions: 35, repeats: 70,
 	floods: 30, lateSaves: 35, newTimes: 35, signals: 25, peeks: 35, options: 35, uniques: 45, newLives: 25,
 	repeatedSteps: 60, slowDisk: 20, replicas: 10, setbacks: 10, ballast: 3, surges: 3, rushes: 75,
-	deploys: 15, smallWrites: 60, merges: 8, streams: 35, relays: 30,
+	deploys: 15, rolls: 25, smallWrites: 60, merges: 8, streams: 35, relays: 30,
 }
 
 // The functions. Each of the last five has the limits that its name says.
@@ -224,6 +225,12 @@ func (p *plan) fitFeatures(d dice) {
 	}
 	if p.has(lostHolders) {
 		p.fitLostHolders(d)
+	}
+	if slices.ContainsFunc([]feature{replicas, setbacks, ballast, merges, deploys, lostHolders}, p.has) {
+		p.remove(rolls)
+	}
+	if p.has(rolls) {
+		p.addRolls(diceOf(p.Seed, "plan of rolls"))
 	}
 	if !p.keepsTasks() {
 		p.remove(repeats)

@@ -93,6 +93,7 @@ func (s *scene) balancerOn(store *memory.Store, number int) *member {
 	if store != nil {
 		shared := &sharedStore{Store: store, life: m.life, faults: &m.store, latency: 2 * time.Millisecond}
 		store.Rename(o.Cluster.Node)
+		store.TakeReserved()
 		m.store.dice, o.Cluster.Store = diceOf(1, m.address), boundedStore{shared, s.Errorf}
 		m.atDeath(shared.disconnect)
 	}

@@ -24,7 +24,8 @@
 {{- end }}
 {{- if $b.secret }}
 - --config=/etc/reparto/config/balancer.yaml
-{{- else }}
+{{- end }}
+{{- if or (not $b.secret) (gt (int $b.replicas) 1) }}
 # The cluster's DNS may hide a new pod's address from workers for 30 s.
 - --claim-window=45s
 {{- end }}

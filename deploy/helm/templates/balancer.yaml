@@ -27,8 +27,7 @@ metadata:
   name: {{ include "reparto.balancers" . }}
   labels: {{- $labels | nindent 4 }}
 spec:
-  # A pod keeps its name, so a lone balancer continues its tasks after a restart. With several, another one
-  # adopts them, and a job that outlasts the drain starts again.
+  # A pod keeps its name, so a balancer continues its running jobs after a restart.
   serviceName: {{ $name }}-balancers
   replicas: {{ default 1 $b.replicas | int }}
   podManagementPolicy: Parallel

@@ -251,6 +251,14 @@ func TestHelm_SeveralBalancers_AreReplacedApart(t *testing.T) {
 	}
 }
 
+// The cluster's DNS may hide a restarted balancer from its workers for longer than the default claim window.
+func TestHelm_SeveralBalancers_WaitForTheirWorkers(t *testing.T) {
+	command := render(t, clusterValues(t)).balancers.Spec.Template.Spec.Containers[0].Command
+	if !slices.Contains(command, "--claim-window=45s") {
+		t.Errorf("the command is %q", command)
+	}
+}
+
 func TestHelm_PodSettings_ReachEachWorkload(t *testing.T) {
 	r := render(t, `
 balancer: &settings

@@ -63,7 +63,7 @@ func TestDeploy_JobsOutlastTheDrain_RestartAsTheManualSays(t *testing.T) {
 		"a directory":    {inDirectory, 0},
 		"one balancer":   {lone(), 0},
 		"behind a proxy": {behindProxy, 0},
-		"a new name":     {restartedAs("c", "--claim-window", "2s", "--lease", "6s"), longJobs},
+		"scaled down":    {scaledDown("--claim-window", "2s", "--lease", "6s"), longJobs},
 		"embedded":       {embedded, longJobs},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -101,7 +101,7 @@ func BenchmarkDeploy(b *testing.B) {
 		{"several", several()},
 		{"linked", several("--link", "store")},
 		{"handed-over", handedOver},
-		{"new-name", restartedAs("c")},
+		{"scaled-down", scaledDown()},
 		{"embedded", embedded},
 	} {
 		b.Run(c.name, func(b *testing.B) {

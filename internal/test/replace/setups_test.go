@@ -91,7 +91,7 @@ func (p pair) startWorkers(at balancer) {
 	at.WaitLines(len(p.languages), "worker registered")
 }
 
-// restart stops a balancer, and starts one with the given name at its address.
+// restart stops a balancer, and starts it again.
 func (p pair) restart(old balancer, name string) {
 	stop(old.Process)
 	p.startBalancer("--node", name, "--grpc", old.address)
@@ -99,20 +99,35 @@ func (p pair) restart(old balancer, name string) {
 
 // several sets up two balancers, each with workers. The deploy restarts one balancer under its name, as in a rolling
 // update with the Helm chart.
-func several(flags ...string) setUp { return restartedAs("a", flags...) }
-
-// restartedAs is several with the name under which the balancer starts again.
-func restartedAs(name string, flags ...string) setUp {
+func several(flags ...string) setUp {
 	return func(s *site) func() {
-		p := s.startPair(flags)
-		p.startWorkers(p.a)
-		p.startWorkers(p.b)
-		s.startAll("client", s.front.Address)
+		p := s.startServedPair(flags)
 		return func() {
 			s.front.Redirect(p.b.address)
-			p.restart(p.a, name)
+			p.restart(p.a, "a")
 		}
 	}
+}
+
+// scaledDown is like several, but the balancer never returns.
+func scaledDown(flags ...string) setUp {
+	return func(s *site) func() {
+		p := s.startServedPair(flags)
+		return func() {
+			s.front.Redirect(p.b.address)
+			stop(p.a.Process)
+			p.b.WaitLine("tasks adopted")
+		}
+	}
+}
+
+// startServedPair is startPair with the application, which has workers at each balancer.
+func (s *site) startServedPair(flags []string) pair {
+	p := s.startPair(flags)
+	p.startWorkers(p.a)
+	p.startWorkers(p.b)
+	s.startAll("client", s.front.Address)
+	return p
 }
 
 // handedOver sets up two linked balancers. One has the clients, and the other has the workers. The deploy restarts the

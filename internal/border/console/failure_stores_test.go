@@ -77,7 +77,8 @@ func TestFailures_HandledChildrenHaveTheSameError_RowAndButtonsLeaveThemOut(t *t
 				t.Errorf("row %d counts %s tasks and lists %d, want %d", i, count, listed, want)
 			}
 			_, _, question := s.get(links[2])
-			shows(t, question, fmt.Sprintf("with their runs: %d. Runs that would be retried: %[1]d.", want), "!left out")
+			sentence := fmt.Sprintf("with their runs: %d. Runs that would be retried: %[1]d.", want)
+			shows(t, question, sentence, "!left out")
 			_, _, question = s.get(links[3])
 			shows(t, question, fmt.Sprintf("would be deleted: %d.", want))
 		}

@@ -14,8 +14,8 @@ const originalPrefix = "shown-"
 // draftOf returns the free text of an answer or a signal.
 func draftOf(form url.Values) string { return cmp.Or(form.Get("answer"), form.Get("payload")) }
 
-// answerConflict answers a form whose subject has changed or is gone. word is the key of the notice. The next page keeps
-// what the user has typed, and shows a free text even if its form is no longer there.
+// answerConflict answers a form whose subject has changed or is gone. word is the key of the notice. The next page
+// keeps what the user has typed, and shows a free text even if its form is no longer there.
 func (c *Console) answerConflict(w http.ResponseWriter, p *page, s subject, word, next string) {
 	n := notice{Text: fmt.Sprintf(p.T[word], s.describe(p.locale)), Warns: true}
 	draft := draftOf(p.r.PostForm)

@@ -23,7 +23,8 @@ func TestLimits_AnotherOperatorWasFirst_FormHasTheChangesOfBoth(t *testing.T) {
 	}
 	_, _, page = s.send("limits", s.fieldsOfForm(page, "limits"))
 	got := s.fieldsOfForm(page, "limits")
-	for name, want := range map[string]string{"max-running": "3", "balance": "by-key", "rate": "5/s", "key-rate": "2/s"} {
+	merged := map[string]string{"max-running": "3", "balance": "by-key", "rate": "5/s", "key-rate": "2/s"}
+	for name, want := range merged {
 		if got.Get(name) != want {
 			t.Errorf("%s is %q, want %q", name, got.Get(name), want)
 		}

@@ -25,8 +25,8 @@ const (
 	sweptReceipts = 4
 )
 
-// sharedReceipts lets the copies of a form find each other at the balancers of one store, since a proxy may send the two
-// clicks of a double click to two balancers. It keeps settings of the kind task.ConsoleReceipt.
+// sharedReceipts lets the copies of a form find each other at the balancers of one store, since a proxy may send the
+// two clicks of a double click to two balancers. It keeps settings of the kind task.ConsoleReceipt.
 type sharedReceipts struct{ store session.Store }
 
 // storedReceipt is the body of a setting. Balancers of other releases read it, so only add fields.
@@ -39,7 +39,8 @@ type storedReceipt struct {
 }
 
 func encodeReceipt(o outcome) []byte {
-	body, _ := json.Marshal(storedReceipt{time.Now(), o.next, short(o.notice.Text, maxNotice), o.notice.Warns}) // can't fail
+	r := storedReceipt{time.Now(), o.next, short(o.notice.Text, maxNotice), o.notice.Warns}
+	body, _ := json.Marshal(r) // its fields are always valid
 	return body
 }
 

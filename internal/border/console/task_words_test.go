@@ -52,7 +52,8 @@ func TestHiddenWords_EachKey_ReplacesAWord(t *testing.T) {
 // withAttempt returns a task whose only attempt has ended with a failure.
 func withAttempt(state task.State, f *task.Failure) *task.Record {
 	r := plain("t", state, "", nil)
-	r.Attempts = []task.Attempt{{Number: 1, Token: 1, WorkerID: "w", Started: r.Enqueued, Ended: r.Finished, Failure: f}}
+	only := task.Attempt{Number: 1, Token: 1, WorkerID: "w", Started: r.Enqueued, Ended: r.Finished, Failure: f}
+	r.Attempts = []task.Attempt{only}
 	if f.Reason != task.ReasonCancelled || state == task.Failed {
 		r.Outcome.Failure = f
 	}

@@ -152,7 +152,8 @@ func TestConsole_TwoBalancersBehindNginxAndTLS_ActAsOne(t *testing.T) {
 
 func (o *operator) ask(id string) {
 	o.t.Helper()
-	if _, err := o.client.Enqueue(o.t.Context(), client.DurableTask{ID: id, Function: "pay", Manual: true}); err != nil {
+	question := client.DurableTask{ID: id, Function: "pay", Manual: true}
+	if _, err := o.client.Enqueue(o.t.Context(), question); err != nil {
 		o.t.Fatal(err)
 	}
 }

@@ -54,7 +54,8 @@ type Collected struct {
 }
 
 // CollectBlobs deletes the objects that belong to no task any more, and returns their number.
-// The balancer does so by itself from time to time. With dryRun it deletes nothing.
+// The balancer does so by itself once they are a day old; this call frees those of deleted jobs at once.
+// With dryRun it deletes nothing.
 func (a *Admin) CollectBlobs(ctx context.Context, dryRun bool) (Collected, error) {
 	return a.collectBlobs(ctx, &pb.CollectBlobsRequest{DryRun: dryRun})
 }

@@ -212,6 +212,12 @@ func (s *Payloads) accept(ctx context.Context, t *task.Task, u *task.Upload) err
 		}
 		return err
 	}
+	if t.BlobIsBody { // no earlier task has had it
+		return nil
+	}
+	if err := s.opt.Payloads.Hold(ctx, *u, t.Durable != nil); err != nil {
+		return failed(ctx, s.log.log, err)
+	}
 	return nil
 }
 
@@ -333,7 +339,8 @@ func (s *Payloads) CollectBlobs(ctx context.Context, req *pb.CollectBlobsRequest
 	if s.opt.Payloads == nil {
 		return nil, Refuse(errNoBlobs)
 	}
-	c, err := s.opt.Payloads.Collect(ctx, payloads.CollectOptions{DryRun: req.GetDryRun(), Foreign: req.GetForeign()})
+	options := payloads.CollectOptions{DryRun: req.GetDryRun(), Foreign: req.GetForeign(), Abandoned: true}
+	c, err := s.opt.Payloads.Collect(ctx, options)
 	if err != nil {
 		return nil, s.blobError(ctx, err)
 	}

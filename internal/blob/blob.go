@@ -150,6 +150,16 @@ type Store interface {
 	// Check looks for faults in the setup: access, rights, clock, and rules that delete
 	// objects too early or never. keep is how long objects must be retained.
 	Check(ctx context.Context, keep time.Duration) []Problem
+	// Probe returns why the store would refuse an upload of so many bytes now, or nil. It may write and delete a sample
+	// of a few MiB, so it can miss that a larger object would not fit.
+	Probe(ctx context.Context, size int64) error
 	// Close releases connections and files. Requests that were signed stay valid.
 	Close() error
+}
+
+// Receiver is a Store that receives the bytes of uploads itself, and so sees each refusal.
+type Receiver interface {
+	// OnRefusal sets a function that gets the size of each write that has failed, as for Store.Probe. The sender may
+	// have caused the failure. report must not block. Call OnRefusal before the first upload.
+	OnRefusal(report func(size int64))
 }

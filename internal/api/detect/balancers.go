@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"reparto/internal/engine/dispatch"
-	"reparto/internal/engine/payloads"
 	"reparto/internal/engine/problem"
 )
 
@@ -16,12 +15,6 @@ func detectHealth(found problem.Findings, info dispatch.Info) {
 	}
 	if info.Draining {
 		found.Add(problem.Fact{Kind: problem.Stopping})
-	}
-}
-
-func detectForeignObjects(found problem.Findings, p *payloads.Payloads) {
-	if objects, bytes := p.Foreign(); objects > 0 {
-		found.Add(problem.Fact{Kind: problem.ForeignObjects, Details: problem.Details("count", objects, "bytes", bytes)})
 	}
 }
 

@@ -110,6 +110,9 @@ func (m *Monitor) detect() dispatch.Info {
 	detectHealth(found, info)
 	m.o.Neighbours.detect(found, nodes)
 	detectWorkers(found, facts)
+	if m.o.Payloads != nil {
+		detectRefusedUploads(found, m.o.Payloads)
+	}
 	if m.o.Payloads != nil && !m.o.Neighbours.HaveOwnStores {
 		detectForeignObjects(found, m.o.Payloads)
 	}

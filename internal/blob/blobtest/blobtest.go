@@ -48,6 +48,9 @@ var ListAfterMissing = Case{"List_AfterAMissingKey_YieldsTheRest", func(t T, s b
 
 // healthy accepts faults of lifecycle rules, which not all servers have.
 func healthy(t T, s blob.Store) {
+	if err := s.Probe(t.Context(), 1<<20); err != nil {
+		t.Errorf("probe: %v", err)
+	}
 	for _, p := range s.Check(t.Context(), 24*time.Hour) {
 		if !strings.Contains(p.Said, "lifecycle") {
 			t.Errorf("%s: %s", p.Said, p.Do)

@@ -50,6 +50,8 @@ type Store struct {
 	root   *os.Root // confines all paths
 	url    *url.URL
 	secret []byte // signs requests
+
+	refused func(size int64) // see OnRefusal
 }
 
 // Open returns the store in a directory, which it creates if it is missing. address is the URL
@@ -59,7 +61,7 @@ func Open(dir, address string) (*Store, error) {
 	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" || u.RawQuery != "" {
 		return nil, fmt.Errorf("blob store file:%s: invalid address of its handler: %q: want one like https://balancer.example.com:8080/blobs", dir, address)
 	}
-	s := &Store{dir: dir, url: u}
+	s := &Store{dir: dir, url: u, refused: func(int64) {}}
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, s.explain(err)
 	}

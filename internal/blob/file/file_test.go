@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"runtime"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -176,6 +177,8 @@ func TestStore_DiskFull_SaysSoAndRecovers(t *testing.T) {
 		}
 	})
 	s := open(t, dir)
+	var refused atomic.Int64
+	s.OnRefusal(refused.Store)
 	o, err := blob.Describe(blobtest.Zeros(2 << 20))
 	if err != nil {
 		t.Fatal(err)
@@ -187,6 +190,10 @@ func TestStore_DiskFull_SaysSoAndRecovers(t *testing.T) {
 	}
 	if code := blobtest.Put(t.Context(), t, up.Parts[0], blobtest.Zeros(o.Size), o.Size); code != http.StatusInsufficientStorage && code != 0 {
 		t.Errorf("upload to a full disk: status %d", code)
+	}
+	testkit.Eventually(t, "the refusal is reported", func() bool { return refused.Load() == o.Size })
+	if large, small := s.Probe(t.Context(), o.Size), s.Probe(t.Context(), 100); !errors.Is(large, errNoRoom) || small != nil {
+		t.Errorf("probes: %v for the large object, and %v for a small one", large, small)
 	}
 	blobtest.Store(t.Context(), t, s, "small", "content") // nothing of the large one is left
 

@@ -16,17 +16,21 @@ func (s *Store) Put(_ context.Context, key string, content io.Reader) (blob.Obje
 	if err := blob.CheckKey(key); err != nil {
 		return blob.Object{}, err
 	}
-	o, err := s.writeObject(key, content)
+	counted := &roomChecker{s: s, content: content, checked: 1} // an empty object needs no room
+	o, err := s.writeObject(key, counted)
 	if err != nil {
 		_ = s.remove(key) // Unfinished yields what stays
+		if !counted.senderFailed {
+			s.refused(counted.checked)
+		}
 		return blob.Object{}, err
 	}
 	return o, nil
 }
 
 // writeObject writes temporary parts first, since their names have the digest of the whole content.
-func (s *Store) writeObject(key string, content io.Reader) (blob.Object, error) {
-	digest, counted := sha256.New(), &roomChecker{s: s, content: content, checked: 1} // an empty object needs no room
+func (s *Store) writeObject(key string, counted *roomChecker) (blob.Object, error) {
+	digest := sha256.New()
 	rest := bufio.NewReader(io.TeeReader(counted, digest))
 	var temporaries []string
 	for {
@@ -59,17 +63,20 @@ type roomChecker struct {
 	s       *Store
 	content io.Reader
 	read    int64
-	checked int64 // there was room for so many bytes
+	checked int64 // it has asked for the room for so many bytes
+
+	senderFailed bool // content has returned an error
 }
 
 func (r *roomChecker) Read(p []byte) (int, error) {
 	if r.read >= r.checked {
+		r.checked = r.read + roomStep
 		if !r.s.hasRoom(roomStep) {
 			return 0, errNoRoom
 		}
-		r.checked = r.read + roomStep
 	}
 	n, err := r.content.Read(p)
 	r.read += int64(n)
+	r.senderFailed = r.senderFailed || err != nil && !errors.Is(err, io.EOF)
 	return n, err
 }

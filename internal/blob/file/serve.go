@@ -58,6 +58,7 @@ func (s *Store) put(w http.ResponseWriter, r *http.Request, g grant, c idleLimit
 		return
 	}
 	if !s.hasRoom(g.size) {
+		s.refused(g.size)
 		http.Error(w, "the disk of the blob store is full", http.StatusInsufficientStorage)
 		return
 	}
@@ -67,10 +68,12 @@ func (s *Store) put(w http.ResponseWriter, r *http.Request, g grant, c idleLimit
 	case errors.Is(err, blob.ErrDamaged):
 		http.Error(w, "the body has another digest than announced", http.StatusBadRequest)
 	case full(err):
+		s.refused(g.size)
 		http.Error(w, "the disk of the blob store is full", http.StatusInsufficientStorage)
 	case r.Context().Err() != nil, errors.Is(err, io.ErrUnexpectedEOF):
 		http.Error(w, "the body ended early", http.StatusBadRequest)
 	default:
+		s.refused(g.size)
 		http.Error(w, "the blob store can't write: examine it with reparto doctor --blobs", http.StatusInternalServerError)
 	}
 }

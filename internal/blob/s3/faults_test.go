@@ -49,6 +49,7 @@ func calls(ctx context.Context, s *Store) map[string]error {
 	}
 	var calling sync.WaitGroup // each call waits between its retries
 	calling.Go(func() { set("Delete", s.Delete(ctx, key)) })
+	calling.Go(func() { set("Probe", s.Probe(ctx, 10)) })
 	calling.Go(func() { set("Complete", s.Complete(ctx, large, "")) })
 	calling.Go(func() { _, err := s.Upload(ctx, large, "", time.Minute); set("Upload", err) })
 	calling.Go(func() { _, err := s.Stat(ctx, key); set("Stat", err) })

@@ -371,6 +371,10 @@ var problemLooks = map[problem.Kind]problemLook{
 			"{{else}}la tarea fue rechazada{{end}})",
 		"si esas ejecuciones importan, cambie su overlap o su catch-up. Para verlas",
 	},
+	problem.UploadsRefused: {
+		"StoreKind", toNothing, "se rechazan las subidas de {{.bytes}} bytes: {{.error}}",
+		"elimine esa causa. Si el almacén de objetos está lleno, borre tareas terminadas y libere después sus objetos",
+	},
 	problem.ForeignObjects: {
 		"StoreKind", toNothing,
 		"el almacén de objetos tiene objetos de otro almacén, que este balanceador nunca borra: {{.count}}, con {{.bytes}} bytes",

@@ -15,10 +15,20 @@ const (
 	OrphanMark SettingKind = 100
 	// StartMark is the kind of a Start.
 	StartMark SettingKind = 101
+	// BlobMark is the kind of a UsedBlob.
+	BlobMark SettingKind = 104
+	// RosterMark is the kind of the one setting that lists the functions that have had workers. Package detect defines
+	// its body.
+	RosterMark SettingKind = 105
+
+	// LastMark is the highest kind of a mark, and OrphanMark the lowest.
+	LastMark = RosterMark
 )
 
 // IsMark reports whether settings of this kind are marks.
-func (k SettingKind) IsMark() bool { return k == OrphanMark || k == StartMark || k == EndMark }
+func (k SettingKind) IsMark() bool {
+	return k == OrphanMark || k == StartMark || k >= EndMark && k <= LastMark
+}
 
 func newMark(kind SettingKind, name string, body any) *Setting {
 	encoded, _ := json.Marshal(body) // it has only strings and numbers

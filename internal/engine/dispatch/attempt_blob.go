@@ -235,3 +235,18 @@ func (d *Dispatcher) Exist(ctx context.Context, ids []string) (map[string]bool, 
 	}
 	return exist, nil
 }
+
+// markUsedBlobs adds a task.UsedBlob to the next write for each object of the jobs whose outcomes are on disk. If a crash
+// loses the mark, the object only stays longer.
+func (c *committer) markUsedBlobs(written []task.Change) {
+	for i := range written {
+		r := written[i].Record
+		if r == nil || r.Blob == nil && r.Outcome.Blob == nil {
+			continue
+		}
+		for _, mark := range r.UsedBlobs() {
+			c.add(task.Change{Setting: mark})
+			c.join()
+		}
+	}
+}

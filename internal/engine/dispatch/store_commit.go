@@ -180,6 +180,7 @@ func (d *Dispatcher) commit(changes []task.Change, checks bool) (_ []task.Change
 		d.endColdTrails(changes)
 	}
 	d.addCallbacks(changes)
+	d.committer.markUsedBlobs(changes)
 	d.alerts.written()
 	return changes, now, nil
 }

@@ -26,7 +26,10 @@ func (p *Payloads) Put(ctx context.Context, r Request, content io.Reader) (task.
 		if counted.err != nil {
 			return task.Blob{}, counted.err
 		}
-		return task.Blob{}, p.failed(err)
+		if p.writes.seesRefusals { // the store has reported the room that it needs
+			return task.Blob{}, p.failed(err)
+		}
+		return task.Blob{}, p.writeFailed(ctx, err, counted.read)
 	}
 	p.count.uploads.Add(1)
 	p.count.uploaded.Add(o.Size)

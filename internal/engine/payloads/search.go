@@ -2,7 +2,10 @@ package payloads
 
 import (
 	"context"
+	"errors"
 	"time"
+
+	"reparto/internal/engine/dispatch"
 )
 
 // search is one pass of Collect through the blob store.
@@ -11,10 +14,13 @@ type search struct {
 	options CollectOptions
 	own     ownership // as of the beginning
 	found   Collected
+	counted time.Time // objects from this time on count against quotas as new uploads, not by the listing
 
 	// postponed is true once a deletion was not allowed. The search then only counts, and another one follows after wait.
 	postponed bool
 	wait      time.Duration
+	// markErr is a failure to read or swap the marks of used objects. The search goes on without those objects.
+	markErr error
 }
 
 func (s *search) run(ctx context.Context) (err error) {
@@ -27,25 +33,34 @@ func (s *search) run(ctx context.Context) (err error) {
 	if err := s.deleteObjects(ctx); err != nil {
 		return err
 	}
-	return s.abortUploads(ctx)
+	if err := s.abortUploads(ctx); err != nil || s.markErr == nil {
+		return err
+	}
+	return errAbandonedStay(s.markErr)
 }
 
 // deleteObjects also counts what each principal has in the store.
 func (s *search) deleteObjects(ctx context.Context) error {
-	counted, used := time.Time{}, map[string]int64{}
+	used := map[string]int64{}
 	if !s.options.DryRun {
-		counted = s.p.usage.begin()
+		s.counted = s.p.usage.begin()
 	}
 	var gone []Entry
-	for e, err := range s.p.list(ctx, s.own, "", 0) {
+	annotate := func(step []Entry) {
+		if s.options.Abandoned && s.markErr == nil {
+			s.markErr = s.p.findAbandoned(ctx, step)
+		}
+	}
+	for e, err := range s.p.list(ctx, listing{own: s.own, annotate: annotate}) {
 		if err != nil {
 			return err
 		}
 		if e.TaskID == "" {
 			continue // not an object of a balancer
 		}
-		needed := e.Used || time.Now().Before(e.KeepUntil) || s.p.pins.has(e.Key)
-		if k, _ := parseKey(e.Key); needed && !e.Foreign && k.made.Before(counted) {
+		mayGetTask := time.Now().Before(e.KeepUntil) && e.abandoned == nil
+		needed := e.Used || mayGetTask || s.p.pins.has(e.Key)
+		if k, _ := parseKey(e.Key); needed && !e.Foreign && k.made.Before(s.counted) {
 			used[k.owner] += e.Size
 		}
 		spared := !needed && e.Foreign && !s.options.Foreign
@@ -80,13 +95,35 @@ func (s *search) remove(ctx context.Context, entries []Entry) error {
 	if len(entries) == 0 {
 		return nil
 	}
+	allowed, err := s.mayDelete(ctx)
+	if !allowed {
+		return err
+	}
+	errs := make([]error, len(entries))
+	if !s.options.DryRun {
+		errs = s.p.used.condemn(ctx, entries)
+	}
 	var keys []string
 	var size int64
-	for _, e := range entries {
-		keys = append(keys, e.Key)
-		size += e.Size
+	for i, e := range entries {
+		if errs[i] == nil {
+			keys, size = append(keys, e.Key), size+e.Size
+			continue
+		}
+		s.found.Kept++
+		s.found.KeptBytes += e.Size
+		if !errors.Is(errs[i], dispatch.ErrChanged) { // else a request has named the object again
+			s.markErr = errs[i]
+		}
 	}
-	return s.ifAllowed(ctx, int64(len(keys)), size, func() error { return s.p.store.Delete(ctx, keys...) })
+	err = s.delete(int64(len(keys)), size, func() error { return s.p.store.Delete(ctx, keys...) })
+	for i, e := range entries {
+		isFreed := err == nil && errs[i] == nil && !s.options.DryRun
+		if k, _ := parseKey(e.Key); isFreed && !k.made.Before(s.counted) {
+			s.p.usage.refund(k.owner, e.Size)
+		}
+	}
+	return err
 }
 
 // abortUploads deletes the uploads that were begun and left.
@@ -100,27 +137,33 @@ func (s *search) abortUploads(ctx context.Context) error {
 		if !ok || !mayGo || time.Since(k.made) < s.p.opt.Keep {
 			continue
 		}
-		if err := s.ifAllowed(ctx, 1, 0, func() error { return s.p.store.Abort(ctx, u.Key, u.ID) }); err != nil {
+		allowed, err := s.mayDelete(ctx)
+		if allowed {
+			err = s.delete(1, 0, func() error { return s.p.store.Abort(ctx, u.Key, u.ID) })
+		}
+		if err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// ifAllowed makes and counts a deletion, if the store still owns what it did at the beginning of the search.
-func (s *search) ifAllowed(ctx context.Context, objects, size int64, deletion func() error) error {
+// mayDelete reports whether the store still owns what it did at the beginning of the search.
+func (s *search) mayDelete(ctx context.Context) (bool, error) {
 	needsOwnership := !s.options.DryRun && !s.options.Foreign
 	if needsOwnership && !s.postponed {
 		now, err := s.p.source.look(ctx)
 		if err != nil {
-			return err
+			return false, err
 		}
 		s.wait = now.wait
 		s.postponed = now.wait > 0 || now.tag != s.own.tag || now.untagged != s.own.untagged
 	}
-	if s.postponed {
-		return nil
-	}
+	return !s.postponed, nil
+}
+
+// delete makes and counts a deletion.
+func (s *search) delete(objects, size int64, deletion func() error) error {
 	if !s.options.DryRun {
 		if err := deletion(); err != nil {
 			return s.p.failed(err)

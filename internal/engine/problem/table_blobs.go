@@ -8,11 +8,19 @@ import (
 
 // The kinds of blobRows.
 const (
+	UploadsRefused Kind = "uploads_refused"
 	ForeignObjects Kind = "foreign_objects"
 )
 
 // blobRows declares the problems of the blob store.
 var blobRows = []Row{
+	{
+		Kind: UploadsRefused, Area: BlobsArea, Severity: Severe, Scope: Shared,
+		Message: "the blob store refuses uploads",
+		Text:    "uploads of {{.bytes}} bytes are refused: {{.error}}",
+		Remedy:  "remove that cause. If the blob store is full, delete finished tasks, and then free their objects",
+		Command: func(*Fact) []string { return shell.Arguments("blobs gc", nil) },
+	},
 	{
 		Kind: ForeignObjects, Area: BlobsArea, Severity: Minor, Scope: SeenByAll, Pause: 24 * time.Hour,
 		Message: "the blob store has objects of another store, which this balancer never deletes",

@@ -23,6 +23,7 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"slices"
 
 	"reparto/internal/core/task"
 )
@@ -75,7 +76,9 @@ const (
 
 // isCopied reports whether a copy of the store gets the settings of a kind. It has other node journals than its homes
 // name, and must not collect the original's objects in a blob store.
-func isCopied(kind task.SettingKind) bool { return kind != task.Home && kind != task.BlobTag }
+func isCopied(kind task.SettingKind) bool {
+	return !slices.Contains([]task.SettingKind{task.Home, task.BlobTag, task.BlobMark, task.RosterMark}, kind)
+}
 
 // each calls f with every change that is needed to turn an empty store into a copy of
 // from. It holds one page of records without payloads and one complete task in memory.

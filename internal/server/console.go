@@ -77,6 +77,7 @@ func addTotals(r *console.Reading, m *dispatch.Measure) {
 	r.Retried += t.Retried
 	r.Calls.Failed += t.FailedCalls
 	r.Calls.Expired += t.ExpiredCalls
+	r.Calls.Refused += t.Calls[dispatch.CallRefused]
 	r.Calls.WithError += t.Calls[dispatch.CallRejected] + t.Calls[dispatch.CallFailed] +
 		t.Calls[dispatch.CallTimedOut] + t.Calls[dispatch.CallNotStarted]
 	r.RevivedFailed += t.RevivedFailed

@@ -26,6 +26,16 @@ func (s *Server) watchProblems(ctx context.Context) {
 	s.services.Monitor().Run(ctx, s.commandFlags("localhost"), checks...)
 }
 
+// rosterLimit is how long a stop waits for the store to take the roster of functions.
+const rosterLimit = time.Second
+
+// saveRoster stores the latest changes of the roster, which the next balancer needs to recognize dead pools.
+func (s *Server) saveRoster(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, rosterLimit)
+	defer cancel()
+	s.services.Monitor().SaveRoster(ctx)
+}
+
 // neighbours describes the other balancers for the detectors.
 func (s *Server) neighbours() detect.Neighbours {
 	n := detect.Neighbours{HasLink: s.o.Link.URL != "" || s.o.Link.Transport != nil}

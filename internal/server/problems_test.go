@@ -67,7 +67,7 @@ func TestProblems_LastWorkerHasLeft_TheFunctionStaysKnownWhileCallsAreRefused(t 
 		}
 
 		b.wantListed(problem.Unserved)
-		wantTexts(t, b.page("/console/", "en"), "No worker offers f, so its calls are lost.")
+		wantTexts(t, b.page("/console/", "en"), "No worker offers f, so its calls are lost; the worker ")
 		wantTexts(t, b.page("/console/function?name=f", "en"), "Refused 100 %", "NO_WORKER Refused 60", "Succeeded 3")
 		wantTexts(t, b.page("/metrics", ""), `reparto_pool_problems{function="f",kind="unserved"} 1`)
 		wantTexts(t, b.log.String(), `so its calls are lost" function=f`)

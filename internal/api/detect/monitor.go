@@ -11,6 +11,7 @@ import (
 	"context"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"reparto/internal/api/survey"
@@ -24,6 +25,7 @@ import (
 
 // Balancer is what the detectors read; see dispatch.Dispatcher.
 type Balancer interface {
+	dispatch.SettingStore
 	Problems() *problem.Board
 	Facts() dispatch.Facts
 	Info() dispatch.Info
@@ -52,6 +54,9 @@ type Monitor struct {
 	o        Options
 	interval time.Duration
 	surveyor *surveyor
+	roster   *rosterKeeper
+	// hasDeadPool says that the last round has found a function whose calls or tasks lack a worker.
+	hasDeadPool atomic.Bool
 
 	mu     sync.Mutex // makes a round of the detectors one step, and guards what follows
 	queues queueDetector
@@ -59,7 +64,7 @@ type Monitor struct {
 
 // New returns a Monitor.
 func New(o Options) *Monitor {
-	m := &Monitor{o: o, interval: usualInterval}
+	m := &Monitor{o: o, interval: usualInterval, roster: newRosterKeeper(o.Balancer)}
 	if lease := o.Neighbours.Lease; lease > 0 {
 		m.interval = min(m.interval, lease/3)
 	}
@@ -82,9 +87,16 @@ func (m *Monitor) Survey(ctx context.Context, cluster bool) (*survey.Survey, err
 	return m.surveyor.take(ctx, cluster)
 }
 
+// SaveRoster stores which functions have had workers, if Run has not done so yet. Call it when the balancer begins to
+// stop. It blocks for the store, or until ctx ends.
+func (m *Monitor) SaveRoster(ctx context.Context) { m.roster.update(ctx) }
+
 // Run examines the balancer at intervals and writes the log, until ctx ends. Each round first calls the checks, which
 // report to the Board themselves, and must not block for long. flags are problem.Log.Flags.
 func (m *Monitor) Run(ctx context.Context, flags []string, checks ...func(late time.Duration)) {
+	var beside sync.WaitGroup
+	defer beside.Wait()
+	beside.Go(func() { m.roster.run(ctx) })
 	log := problem.Log{Board: m.o.Balancer.Problems(), To: m.o.Log, Flags: flags, HasRecovered: func(f problem.Fact) bool {
 		return m.Facts().HasRecovered(f.Subject, f.Function)
 	}}
@@ -92,6 +104,9 @@ func (m *Monitor) Run(ctx context.Context, flags []string, checks ...func(late t
 		late := time.Since(began) - m.interval
 		for _, check := range checks {
 			check(late)
+		}
+		if m.o.Neighbours.Store != nil && m.hasDeadPool.Load() { // its last worker may have left another balancer
+			m.roster.wantsNews.Store(true)
 		}
 		info := m.detect()
 		log.Write(ctx)
@@ -131,6 +146,10 @@ func (m *Monitor) detect() dispatch.Info {
 	}
 	queues.end(info)
 	m.o.Balancer.Problems().SetDetected(found)
+	m.hasDeadPool.Store(len(found[problem.Unserved])+len(found[problem.NoWorker]) > 0)
+	if !info.Draining { // its workers only move to the next balancer
+		loop.Wake(m.roster.due)
+	}
 	return info
 }
 

@@ -83,8 +83,17 @@ func relayedSettings(pool *dispatch.PoolFacts) problem.Fact {
 	return problem.Fact{Kind: problem.RelayedSettings, Function: pool.Function, Details: details}
 }
 
-// absence returns the details that say what would bring a function a worker.
+// absence returns the details that say why a function has no worker, and which one has left last.
 func absence(pool *dispatch.PoolFacts) []any {
+	details := causeOfAbsence(pool)
+	if last := pool.LastWorker; last != nil {
+		details = append(details, "last_worker", last.WorkerID, "left_ago", last.Ago.Round(time.Second))
+	}
+	return details
+}
+
+// causeOfAbsence returns the details that say what would bring a function a worker.
+func causeOfAbsence(pool *dispatch.PoolFacts) []any {
 	switch {
 	case pool.WorkersPaused:
 		return []any{"workers_paused", true}

@@ -127,13 +127,18 @@ func (p *page) functionFigures(s *situation, f *pb.Function) []figure {
 	queued := figure{Key: "Queued", Name: lc.T["Queued"], Note: lc.oldest(f.Queued, f.OldestAge.AsDuration())}
 	slots := fmt.Sprintf(lc.T["WorkersAndSlots"], lc.number(int64(f.Workers)), lc.number(int64(f.FreeSlots)))
 	running := figure{Key: "Running", Name: lc.T["Running"], Note: slots}
-	return []figure{
+	all := []figure{
 		p.linkToTasks(queued, f.Queued, f.Name, "QUEUED"),
 		p.linkToTasks(running, f.Running, f.Name, "RUNNING"),
 		failed,
-		times("wait", "WaitP50", f.DispatchLatency),
-		times("run", "RunP50", f.RunTime),
 	}
+	if refused := s.tallies[f.Name].Calls.Refused; refused > 0 {
+		all = append(all, figure{
+			Key: "refused", Name: lc.T["RefusedInLastHour"], Value: lc.number(refused),
+			Bad: f.GetCalls().GetRefused() > 0, Path: functionPath(f.Name) + "#call-errors",
+		})
+	}
+	return append(all, times("wait", "WaitP50", f.DispatchLatency), times("run", "RunP50", f.RunTime))
 }
 
 // findFunction returns a function from the listing.

@@ -63,16 +63,22 @@ type CallCounts struct {
 	Failed, Expired int64 `json:",omitempty"`
 	// WithError counts the accepted calls whose callers have got an error or a timeout, whatever their state.
 	WithError int64 `json:",omitempty"`
+	// Refused counts the calls that the balancer has refused, for a limit or for lack of a worker.
+	Refused int64 `json:",omitempty"`
 }
 
 // plus adds the counts of o, multiplied by times.
 func (c CallCounts) plus(o CallCounts, times int64) CallCounts {
-	return CallCounts{c.Failed + times*o.Failed, c.Expired + times*o.Expired, c.WithError + times*o.WithError}
+	return CallCounts{
+		Failed: c.Failed + times*o.Failed, Expired: c.Expired + times*o.Expired,
+		WithError: c.WithError + times*o.WithError, Refused: c.Refused + times*o.Refused,
+	}
 }
 
 // since returns r with the counts since an earlier reading.
 func (r Reading) since(a Reading) Reading {
-	if r.Submitted >= a.Submitted && r.Finished >= a.Finished && r.Failed >= a.Failed && r.Expired >= a.Expired && r.Retried >= a.Retried {
+	tasksGoOn := r.Submitted >= a.Submitted && r.Finished >= a.Finished && r.Failed >= a.Failed && r.Expired >= a.Expired
+	if tasksGoOn && r.Retried >= a.Retried && r.Calls.Refused >= a.Calls.Refused { // else the counters have started again
 		r.Submitted, r.Finished, r.Failed = r.Submitted-a.Submitted, r.Finished-a.Finished, r.Failed-a.Failed
 		r.Expired, r.Retried = r.Expired-a.Expired, r.Retried-a.Retried
 		r.Calls = r.Calls.plus(a.Calls, -1)

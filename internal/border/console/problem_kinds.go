@@ -78,6 +78,7 @@ const (
 	esNoWorker = "{{if .workers_paused}}los trabajadores de {{.function}} están en pausa" +
 		"{{else if .lacks_relay}}ningún trabajador de este balanceador acepta los flujos de {{.function}}" +
 		"{{else}}ningún trabajador ofrece {{.function}}{{end}}"
+	esLastWorker  = "{{with .last_worker}}; el último trabajador en irse fue {{.}}, hace {{$.left_ago}}{{end}}"
 	esBringWorker = "{{if .workers_paused}}vea en sus registros por qué no están listos sus servidores" +
 		"{{else if .lacks_relay}}conecte a cada balanceador un trabajador que sirva flujos, pues estos no cruzan el enlace" +
 		"{{else if .server}}arranque un trabajador con --forward {{.server}}=URL{{else}}"
@@ -243,7 +244,7 @@ var problemLooks = map[problem.Kind]problemLook{
 	},
 	problem.Unserved: {
 		"Calls", toFunction,
-		"{{if .paused}}{{.function}} está en pausa{{else}}" + esNoWorker + "{{end}}, y sus llamadas se pierden",
+		"{{if .paused}}{{.function}} está en pausa{{else}}" + esNoWorker + "{{end}}, y sus llamadas se pierden" + esLastWorker,
 		"{{if .paused}}reanúdela{{else}}" + esBringWorker +
 			"arranque un trabajador que la ofrezca, o vea por qué se fueron los suyos{{end}}{{end}}",
 	},
@@ -277,7 +278,7 @@ var problemLooks = map[problem.Kind]problemLook{
 	},
 
 	problem.NoWorker: {
-		"WaitingKind", toFunction, esNoWorker + esWaiting,
+		"WaitingKind", toFunction, esNoWorker + esLastWorker + esWaiting,
 		esBringWorker + "arranque un trabajador con exactamente este nombre de función, o cancele las tareas{{end}}",
 	},
 	problem.Oversized: {

@@ -8,6 +8,7 @@ var poolWords = map[string]text{
 	"CallsSucceed":      {"Calls that succeed", "Llamadas correctas"},
 	"PerSecond":         {"%s per second", "%s por segundo"},
 	"CallsAmongThem":    {"calls among them: %s", "de ellas, llamadas: %s"},
+	"RefusedInLastHour": {"Calls refused in the last hour", "Llamadas no admitidas en la última hora"},
 	"CallAnswered":      {"Answered by the server", "Respondidas por el servidor"},
 	"StatusesOfAMinute": {"Statuses of the server in the last minute", "Estados del servidor en el último minuto"},
 	"OtherStatuses":     {"Others", "Otros"},

@@ -29,6 +29,8 @@ type Pools struct {
 	workerErrors *measure.Errors // the latest one of each function at each session
 	former       formerPools
 	httpBytes    int // the sum of poolRecord.httpBytes
+
+	rosterVersion int // see RosterVersion
 }
 
 // poolRecord is the part of a function that Pools keeps.
@@ -40,8 +42,9 @@ type poolRecord struct {
 	statuses *measure.Statuses // nil until an HTTP server has answered for it
 	servers  *measure.Servers  // likewise
 
-	hadWorkers bool  // some session has offered it, perhaps before it was last dropped
-	keptUntil  int64 // in clock.Nanos; not 0 exactly if formerPools.kept has the function
+	hadWorkers bool     // some session has offered it, perhaps before it was last dropped
+	presence   Presence // zero unless hadWorkers
+	keptUntil  int64    // in clock.Nanos; not 0 exactly if formerPools.kept has the function
 }
 
 // workerRecord is the part of an offer that Pools keeps.
@@ -146,7 +149,9 @@ func (p *Pools) taskEnded(now time.Time, e *entry, o *task.Outcome, stopReason s
 	outcome := e.callOutcome(now, o, stopReason)
 	p.countCall(now, e.fn, outcome, o.State)
 	e.fn.pool.troubles.callEnded(now, e, outcome)
-	if e.fn.ring.Len() == 0 && e.state == task.Queued && outcome != measure.CallCancelled {
+	if outcome == measure.CallRefused { // it has waited for the workers that were expected after the start
+		p.refusedForLackOfWorker(now, e.fn)
+	} else if e.fn.ring.Len() == 0 && e.state == task.Queued && outcome != measure.CallCancelled {
 		p.keep(now, e.fn)
 	}
 	if outcome == measure.CallSucceeded || outcome == measure.CallerLeft || outcome == measure.CallCancelled {

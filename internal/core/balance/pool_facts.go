@@ -20,6 +20,8 @@ type PoolFacts struct {
 	WorkersPaused bool
 	// LacksRelay says that it is a route with workers, of which none can take its relayed calls.
 	LacksRelay bool
+	// LastWorker is nil unless it has no worker, and some balancer has seen the last one leave.
+	LastWorker *Departure
 	// HasUnusedSettings says that it is paused or has limits, and that no worker offers it.
 	HasUnusedSettings bool
 
@@ -149,7 +151,7 @@ func (p *Pools) factsOf(now time.Time, f *function) PoolFacts {
 	hasSettings := f.paused || f.queue.limits != nil
 	facts.HasUnusedSettings = hasSettings && f.ring.Len() == 0
 	if f.isUnserved() {
-		facts.Unserved = t.unserved.isOn(now)
+		facts.Unserved, facts.LastWorker = t.unserved.isOn(now), p.departureOf(now, f)
 		return facts
 	}
 	if f.isOverloaded(now) {

@@ -21,35 +21,42 @@ const maxFormerPools = 1000
 type formerPools struct {
 	// names has those that were dropped; none of them is in State.functions.
 	names map[string]*list.Element
-	byAge list.List // the same names, the oldest first
-	bytes int       // of the names
+	byAge list.List // their RosterEntry values, the oldest first
+	bytes int       // of the entries
 
 	kept        []*function // those that stay because they have lost calls
 	nextRelease time.Time   // when releaseFormer must run next; zero if kept is empty
 }
 
-func (fp *formerPools) add(name string) {
+func entryAt(place *list.Element) RosterEntry {
+	e, _ := place.Value.(RosterEntry)
+	return e
+}
+
+func (e RosterEntry) bytes() int { return formerBytes + len(e.Function) + len(e.LeftWorker) }
+
+func (fp *formerPools) add(e RosterEntry) {
 	if fp.names == nil {
 		fp.names = map[string]*list.Element{}
 	}
-	fp.names[name] = fp.byAge.PushBack(name)
-	fp.bytes += formerBytes + len(name)
+	fp.names[e.Function] = fp.byAge.PushBack(e)
+	fp.bytes += e.bytes()
 	if len(fp.names) > maxFormerPools {
-		oldest, _ := fp.byAge.Front().Value.(string)
-		fp.take(oldest)
+		fp.take(entryAt(fp.byAge.Front()).Function)
 	}
 }
 
 // take removes a name, and reports whether it was there.
-func (fp *formerPools) take(name string) bool {
+func (fp *formerPools) take(name string) (_ Presence, found bool) {
 	place := fp.names[name]
 	if place == nil {
-		return false
+		return Presence{}, false
 	}
+	e := entryAt(place)
 	fp.byAge.Remove(place)
 	delete(fp.names, name)
-	fp.bytes -= formerBytes + len(name)
-	return true
+	fp.bytes -= e.bytes()
+	return e.Presence, true
 }
 
 func (r *poolRecord) isKept() bool { return r.keptUntil != 0 }
@@ -66,7 +73,7 @@ func (p *Pools) joined(f *function) {
 func (p *Pools) dropped(f *function) {
 	p.httpBytes -= f.pool.httpBytes()
 	if f.pool.hadWorkers {
-		p.former.add(f.name)
+		p.former.add(RosterEntry{f.name, f.pool.presence})
 	}
 }
 
@@ -77,8 +84,7 @@ func (p *Pools) recall(name string) *function {
 	if place == nil || len(p.former.kept) == maxFormerPools {
 		return nil
 	}
-	own, _ := place.Value.(string) // name may be a part of a large message
-	f := p.core.function(own)
+	f := p.core.function(entryAt(place).Function) // name may be a part of a large message
 	if f.measure != &p.core.measures.Common {
 		f.totals, f.measure.Totals = f.measure.Totals, measure.Totals{}
 	}

@@ -57,7 +57,7 @@ func (s *State) function(name string) *function {
 		f.relayWait = s.opt.RelayWait
 		inUse := func(other string) bool { return s.functions[other] != nil }
 		f.measure = s.measures.For(name, s.opt.MaxMeasured, inUse)
-		f.pool.hadWorkers = s.Pools.former.take(name)
+		f.pool.presence, f.pool.hadWorkers = s.Pools.former.take(name)
 		s.functions[name] = f
 		s.functionsInOrder.Add(name)
 	}

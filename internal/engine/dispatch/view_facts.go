@@ -13,7 +13,12 @@ type (
 	Failing      = balance.Failing
 	HungHandlers = balance.HungHandlers
 	SlotUse      = balance.SlotUse
+	RosterEntry  = balance.RosterEntry
+	Presence     = balance.Presence
 )
+
+// MaxRoster is balance.MaxRoster.
+const MaxRoster = balance.MaxRoster
 
 // Facts gives the detectors of problems what the core knows, and the core what only the borders see. Its methods may
 // be called concurrently.
@@ -89,6 +94,27 @@ func (v Facts) CountNoWorker(function string) {
 		v.d.state.Pools.CountNoWorker(v.d.now(), function)
 		v.d.settle() // a function that is kept has a deadline
 	}
+}
+
+// Roster returns the functions that have had workers, and the version of that list.
+func (v Facts) Roster() (_ []RosterEntry, version int) {
+	v.d.mu.Lock()
+	defer v.d.mu.Unlock()
+	return v.d.state.Pools.Roster(), v.d.state.Pools.RosterVersion()
+}
+
+// RosterVersion returns a number that grows when the sessions of this balancer change the roster. It begins at 0.
+func (v Facts) RosterVersion() int {
+	v.d.mu.Lock()
+	defer v.d.mu.Unlock()
+	return v.d.state.Pools.RosterVersion()
+}
+
+// Remember adds the entries of a stored roster, the oldest first.
+func (v Facts) Remember(stored []RosterEntry) {
+	v.d.mu.Lock()
+	defer v.d.mu.Unlock()
+	v.d.state.Pools.Remember(stored)
 }
 
 // ServerAnswer describes the answer of an HTTP server.

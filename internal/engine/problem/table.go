@@ -17,7 +17,9 @@ const (
 	bringWorker = "{{if .workers_paused}}see in their logs why their servers are not ready" +
 		"{{else if .lacks_relay}}connect a worker that serves streams to each balancer, since streams don't cross the link" +
 		"{{else if .server}}start a worker with --forward {{.server}}=URL{{else}}"
-	waiting = "; tasks that wait: {{.count}}, the oldest for {{.waited}}"
+	// lastWorker follows a sentence with noWorker.
+	lastWorker = "{{with .last_worker}}; the worker {{.}} left last, {{$.left_ago}} ago{{end}}"
+	waiting    = "; tasks that wait: {{.count}}, the oldest for {{.waited}}"
 )
 
 func ofFunction(name string) func(*Fact) []string {

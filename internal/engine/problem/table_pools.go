@@ -63,7 +63,7 @@ var poolRows = []Row{
 	{
 		Kind: Unserved, Area: PoolsArea, Severity: Severe,
 		Message: "{{if .paused}}the function is paused{{else}}no worker offers the function{{end}}, so its calls are lost",
-		Text:    "{{if .paused}}{{.function}} is paused{{else}}" + noWorker + "{{end}}, so its calls are lost",
+		Text:    "{{if .paused}}{{.function}} is paused{{else}}" + noWorker + "{{end}}, so its calls are lost" + lastWorker,
 		Remedy: "{{if .paused}}resume it{{else}}" + bringWorker +
 			"start a worker that offers it, or see why its workers have left{{end}}{{end}}",
 		Command: func(f *Fact) []string {

@@ -23,7 +23,7 @@ var queueRows = []Row{
 	{
 		Kind: NoWorker, Area: QueuesArea, Severity: Severe, Delay: 30 * time.Second,
 		Message: "tasks wait for a function that no worker offers",
-		Text:    noWorker + waiting,
+		Text:    noWorker + lastWorker + waiting,
 		Remedy:  bringWorker + "start a worker with a handler for exactly this name, or cancel the tasks{{end}}",
 	},
 	{

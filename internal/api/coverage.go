@@ -22,24 +22,23 @@ type Cluster interface {
 
 // ownCoverage returns the coverage of a response that describes only this balancer; nil if it works
 // alone.
-func (s *Admin) ownCoverage() *pb.Coverage {
-	if s.opt.Nodes == nil {
-		return nil
-	}
-	nodes := s.opt.Nodes()
+func (s *Admin) ownCoverage() *pb.Coverage { return s.coverageAmong(s.nodeNames()) }
+
+func (s *Admin) coverageAmong(nodes nodeNames) *pb.Coverage {
 	if len(nodes) == 0 {
 		return nil
 	}
 	c := &pb.Coverage{CutOff: s.opt.Cluster != nil && s.opt.Cluster.CutOff()}
 	for _, n := range nodes {
+		name := nodes.of(n.Name, n.Address)
 		switch {
 		case n.Self:
-			c.Node, c.Nodes = n.Name, []string{n.Name}
+			c.Node, c.Nodes = name, []string{name}
 		case n.Name == "":
 		case len(n.Journals) > 0:
-			c.UnaskedNodes = append(c.UnaskedNodes, n.Name)
+			c.UnaskedNodes = append(c.UnaskedNodes, name)
 		default:
-			c.LinkedNodes = append(c.LinkedNodes, n.Name)
+			c.LinkedNodes = append(c.LinkedNodes, name)
 		}
 	}
 	slices.Sort(c.UnaskedNodes)
@@ -48,10 +47,12 @@ func (s *Admin) ownCoverage() *pb.Coverage {
 
 // loadCoverage returns the coverage of a response from Options.ClusterLoad.
 func (s *Admin) loadCoverage(missing []string) *pb.Coverage {
-	c := s.ownCoverage()
+	nodes := s.nodeNames()
+	c := s.coverageAmong(nodes)
 	if c == nil {
 		return nil
 	}
+	missing = nodes.ofSilent(missing)
 	c.Nodes = append(c.Nodes, slices.DeleteFunc(c.UnaskedNodes, func(name string) bool { return slices.Contains(missing, name) })...)
 	slices.Sort(c.Nodes)
 	c.SilentNodes, c.UnaskedNodes = missing, nil
@@ -81,22 +82,29 @@ func (r clusterCall[Request, Response]) gather(ctx context.Context, s *Admin, re
 	if err != nil {
 		return nil, nil, err
 	}
-	c := s.ownCoverage()
+	nodes := s.nodeNames()
+	c := s.coverageAmong(nodes)
 	answers := []answer[Response]{{c.GetNode(), own}}
 	if !all || c == nil || s.opt.Cluster == nil {
 		return answers, c, nil
 	}
 	c.UnaskedNodes = nil
+	var unasked []string // they have stopped beating
 	for _, reply := range mail.NewTopic[Request, Response](r.topic).AskOthers(ctx, s.opt.Cluster.Mail(), req) {
+		name := nodes.of(reply.Balancer, reply.Address)
 		switch {
 		case errors.Is(reply.Err, mail.ErrTooOld):
-			c.OutdatedNodes = append(c.OutdatedNodes, reply.Balancer)
+			c.OutdatedNodes = append(c.OutdatedNodes, name)
+		case reply.Err != nil && reply.Address == "":
+			unasked = append(unasked, name)
 		case reply.Err != nil:
-			c.SilentNodes = append(c.SilentNodes, reply.Balancer)
+			c.SilentNodes = append(c.SilentNodes, name)
 		default:
-			c.Nodes, answers = append(c.Nodes, reply.Balancer), append(answers, answer[Response]{reply.Balancer, reply.Answer})
+			c.Nodes, answers = append(c.Nodes, name), append(answers, answer[Response]{name, reply.Answer})
 		}
 	}
+	c.SilentNodes = append(c.SilentNodes, nodes.ofSilent(unasked)...)
+	slices.Sort(c.SilentNodes)
 	slices.Sort(c.Nodes)
 	return answers, c, nil
 }

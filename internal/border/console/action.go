@@ -20,8 +20,9 @@ import (
 type action struct {
 	request
 	locale
-	api     *clients
-	subject subject
+	api       *clients
+	subject   subject
+	sightings *sightings
 }
 
 // outcome is the page that follows a form, with its notice.
@@ -61,7 +62,7 @@ func (c *Console) action(path string, about func(*action) subject, do func(*acti
 		if err == nil {
 			err = readForm(w, r)
 		}
-		a := &action{request: p.request, locale: p.locale, api: p.api}
+		a := &action{request: p.request, locale: p.locale, api: p.api, sightings: &c.sightings}
 		var result outcome
 		if err == nil {
 			a.subject = about(a)

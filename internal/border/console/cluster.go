@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	pb "reparto/gen/reparto/v1"
+	"reparto/internal/engine/mail"
 )
 
 // cluster shows the balancers that share the store, and those that exchange tasks with this
@@ -27,7 +28,7 @@ func (p *page) cluster() (any, error) {
 			holders.Rows = append(holders.Rows, p.holderRow(n))
 		}
 		if n.Link != nil {
-			peers.Rows = append(peers.Rows, p.peerRow(n))
+			peers.Rows = append(peers.Rows, p.peerRow(n, resp.Nodes))
 		}
 	}
 	intro := []string{fmt.Sprintf(p.T["StoreIs"], clean(p.info.Store))}
@@ -70,7 +71,12 @@ func (lc locale) holderRow(n *pb.Node) []any {
 }
 
 // peerRow describes the exchange of tasks with another balancer.
-func (lc locale) peerRow(n *pb.Node) []any {
+func (lc locale) peerRow(n *pb.Node, all []*pb.Node) []any {
+	name := n.Name
+	isNamesake := func(other *pb.Node) bool { return other != n && other.Name == n.Name }
+	if n.Address != "" && slices.ContainsFunc(all, isNamesake) {
+		name = mail.NameWithAddress(name, n.Address)
+	}
 	l, state := n.Link, lc.T["Connected"]
 	switch {
 	case !l.Connected:
@@ -87,7 +93,7 @@ func (lc locale) peerRow(n *pb.Node) []any {
 		trip = lc.decimal(l.RoundTrip.AsDuration().Seconds()*1000) + " ms"
 	}
 	return []any{
-		clean(n.Name), state, lc.number(l.HandedOver), lc.number(l.Returned), lc.number(l.Taken), lc.number(l.Refused),
+		clean(name), state, lc.number(l.HandedOver), lc.number(l.Returned), lc.number(l.Taken), lc.number(l.Refused),
 		trip, short(strings.Join(free, ", "), 200),
 	}
 }

@@ -73,6 +73,7 @@ type Console struct {
 	receipts  receipts
 	shared    sharedUpdates
 	history   history
+	sightings sightings
 	problems  struct{ cluster, own problemCache }
 	assets    map[string]asset
 	largeRuns chan struct{} // has a value for each page that reads one
@@ -129,8 +130,8 @@ func (c *Console) addRoutes() {
 	c.page("/console/find", view{"find", "Search", false, (*page).find})
 	c.page("/console/retry", view{"retryFrom", "RetryFromStep", false, (*page).askRetryFrom})
 	c.page("/console/bulk", view{"bulk", "ChangeTasks", false, filtered((*page).dryRun)})
-	c.page("/console/failures", view{"failures", "FailedTasks", false, filtered((*page).failures)})
-	c.page("/console/approvals", view{"approvals", "Approvals", false, filtered((*page).approvals)})
+	c.page("/console/failures", view{"failures", "FailedTasks", false, namingFilter((*page).failures)})
+	c.page("/console/approvals", view{"approvals", "Approvals", false, namingFilter((*page).approvals)})
 	c.page("/console/schedules", view{"schedules", "Schedules", false, (*page).listSchedules})
 	c.page("/console/schedule", view{"schedule", "Schedule", false, (*page).schedule})
 	c.page("/console/moving", view{"table", "Moving", false, (*page).moving})
@@ -161,6 +162,15 @@ func filtered(load func(*page) (any, error)) func(*page) (any, error) {
 		}
 		return load(p)
 	}
+}
+
+// namingFilter is like filtered, for a list without a form that shows the whole filter.
+func namingFilter(load func(*page) (any, error)) func(*page) (any, error) {
+	return filtered(func(p *page) (any, error) {
+		f := p.filter()
+		p.showFilter(p.conditions(f, p.api.groupPattern(f)))
+		return load(p)
+	})
 }
 
 // policy allows a page nothing but the Console's own files, and no script to write HTML.

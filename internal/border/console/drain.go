@@ -25,7 +25,7 @@ type drainData struct {
 // askDrain shows the question before a drain, with the worker's connections to all balancers.
 func (p *page) askDrain() (any, error) {
 	id := p.r.FormValue("id")
-	connections, err := p.api.findWorker(id, "", true)
+	connections, err := p.api.findWorker(id, true)
 	if err != nil {
 		return nil, err
 	}
@@ -49,6 +49,7 @@ func (a *action) drain() (outcome, error) {
 		reached := strings.Join(resp.GetNodes(), ", ")
 		return outcome{}, status.Errorf(codes.Unavailable, partly, reached, strings.Join(unreached, ", "))
 	}
+	a.sightings.noteDrain(a.subject.name)
 	result := a.done("HasDrained")
 	result.next = a.subject.list
 	return result, nil

@@ -70,6 +70,9 @@ func (p *page) failures() (any, error) {
 		return nil, err
 	}
 	d := &failuresData{Next: p.next(groups.next), Nothing: p.nothing(groups.next, "NoFailures"), Partly: groups.partly}
+	if f.Any() {
+		d.Nothing = p.nothing(groups.next, "NoSuchFailures")
+	}
 	d.Changes = (p.May.Administer || p.May.Submit) && f.IgnoreCase == ""
 	switch {
 	case p.May.Observe && f.Function != "":

@@ -82,7 +82,11 @@ type functionData struct {
 }
 
 func (p *page) function() (any, error) {
-	f, covered, err := p.api.findFunction(p.r.FormValue("name"))
+	name := p.r.FormValue("name")
+	f, covered, err := p.api.findFunction(name)
+	if status.Code(err) == codes.NotFound && name != "" {
+		return p.absentFunction(name, covered), nil
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -141,7 +145,7 @@ func (p *page) functionFigures(s *situation, f *pb.Function) []figure {
 	return append(all, times("wait", "WaitP50", f.DispatchLatency), times("run", "RunP50", f.RunTime))
 }
 
-// findFunction returns a function from the listing.
+// findFunction returns a function from the listing. With the error NotFound, it still returns the coverage.
 func (cl *clients) findFunction(name string) (*pb.Function, *pb.Coverage, error) {
 	for req := (&pb.ListFunctionsRequest{PageSize: 1000, Cluster: cl.wholeCluster()}); ; {
 		resp, err := cl.admin.ListFunctions(cl.r.Context(), req)
@@ -154,7 +158,7 @@ func (cl *clients) findFunction(name string) (*pb.Function, *pb.Coverage, error)
 			}
 		}
 		if req.PageToken = resp.NextPageToken; req.PageToken == "" {
-			return nil, nil, status.Errorf(codes.NotFound, "function %s has neither a worker nor a task%s", short(name, 128), searched(resp.Coverage))
+			return nil, resp.Coverage, status.Errorf(codes.NotFound, "function %s has neither a worker nor a task%s", short(name, 128), searched(resp.Coverage))
 		}
 	}
 }

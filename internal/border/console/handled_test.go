@@ -59,7 +59,7 @@ func TestFailures_HandledByAParent_AreLeftOut(t *testing.T) {
 	_, _, page := s.get("failures?function=broken")
 	shows(t, page, "broken BUG 1", "!detached")
 	_, _, page = s.get("failures?function=rejected")
-	shows(t, page, "No task has failed.")
+	shows(t, page, "No task that matches has failed.")
 }
 
 func TestRetry_FailedChildren_RetriesTheirRunsOnce(t *testing.T) {

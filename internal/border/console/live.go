@@ -167,7 +167,7 @@ func (c *Console) update(r *http.Request, v view, last *cells) (*cells, error) {
 		if err := p.load(v); err != nil {
 			return nil, err
 		}
-		return &p.cells, mountOf(r).templates().ExecuteTemplate(io.Discard, v.template, &p.pageData)
+		return &p.cells, mountOf(r).templates().ExecuteTemplate(io.Discard, p.templateOf(v), &p.pageData)
 	}
 	if last == nil {
 		return load()

@@ -33,7 +33,8 @@ type pageData struct {
 	// Path is the address of the page, with its query.
 	Path               string
 	Notice             notice
-	Scope              *scope // nil: the balancer works alone, or the page shows what all share
+	Scope              *scope      // nil: the balancer works alone, or the page shows what all share
+	Filtered           *listFilter // nil unless the page is a filtered list, and has no form with all of its filter
 	Pages, FooterPages []link
 	// Live pages are updated while they are open: by a stream of their cells, or with Polls as a whole.
 	Live, Polls bool
@@ -62,6 +63,8 @@ type page struct {
 	info *pb.GetServerInfoResponse
 	// update means that only the cells of the page are needed.
 	update bool
+	// isAbsent means that the subject of a live page is not there now, and that Data is an *absentData.
+	isAbsent bool
 	// earlier is the output that the update before has read, or nil. It must not be modified.
 	earlier *outputTails
 }
@@ -143,11 +146,23 @@ func (c *Console) page(path string, v view) {
 		}
 		if p.rejected != nil { // updates would ask for the address of the form
 			p.Live, p.Notice = false, cmp.Or(p.Notice, notice{Text: p.T["CorrectField"], Warns: true})
-			p.write(w, p.rejected.status(), v.template)
+			p.write(w, p.rejected.status(), p.templateOf(v))
 			return
 		}
-		p.write(w, http.StatusOK, v.template)
+		code := http.StatusOK
+		if p.isAbsent {
+			code = http.StatusNotFound
+		}
+		p.write(w, code, p.templateOf(v))
 	})
+}
+
+// templateOf returns the template for the data that load has filled in.
+func (p *page) templateOf(v view) string {
+	if p.isAbsent {
+		return "absent"
+	}
+	return v.template
 }
 
 // load fills in the data of a view's template.
@@ -208,7 +223,7 @@ func (p *page) fail(w http.ResponseWriter, err error) {
 	if tooLarge := new(http.MaxBytesError); errors.As(err, &tooLarge) {
 		code = http.StatusRequestEntityTooLarge
 	}
-	p.Scope = nil
+	p.Scope, p.Filtered = nil, nil
 	p.Title, p.Live, p.Data = p.T["DidNotWork"], false, clean(st.Message())
 	if reasonOf(err) == reason.TaskNotFound {
 		p.Data = p.T["NoSuchTask"]

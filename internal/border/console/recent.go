@@ -58,11 +58,14 @@ func (p *page) recents(q recentQuestion, covered *pb.Coverage) (all []recent, la
 	}
 	for _, reply := range recentTopic.AskOthers(p.r.Context(), p.c.o.Others, q) {
 		r := reply.Answer
-		r.balancer = reply.Balancer
+		r.balancer = mail.NameWithAddress(reply.Balancer, reply.Address)
+		if !slices.Contains(covered.GetNodes(), r.balancer) { // no other balancer has its name
+			r.balancer = reply.Balancer
+		}
 		switch {
-		case !slices.Contains(covered.GetNodes(), reply.Balancer): // the page names it already
+		case !slices.Contains(covered.GetNodes(), r.balancer): // the page names it already
 		case reply.Err != nil:
-			lacking = append(lacking, reply.Balancer)
+			lacking = append(lacking, r.balancer)
 		default:
 			all = append(all, r)
 		}

@@ -62,3 +62,21 @@ func (s *scope) say(format string, balancers []string) {
 		s.Text = strings.TrimSpace(s.Text + " " + fmt.Sprintf(format, clean(strings.Join(balancers, ", "))))
 	}
 }
+
+// listFilter says which rows a list leaves out. Its fields are for templates.
+type listFilter struct {
+	Conditions []named
+	// All is the path of the same list without the filter.
+	All string
+}
+
+// showFilter names the conditions of a list above it, if there are any.
+func (p *page) showFilter(conditions []named) {
+	if len(conditions) == 0 {
+		return
+	}
+	p.Filtered = &listFilter{Conditions: conditions, All: p.r.URL.Path}
+	if !p.wholeCluster() {
+		p.Filtered.All += "?scope=balancer"
+	}
+}

@@ -118,7 +118,7 @@ func (a *action) aboutWorker() subject {
 	id := a.r.PostFormValue("worker")
 	s := subject{word: "TheWorker", name: id, page: drainPath(id), list: "/console/workers"}
 	s.version = func() (string, error) {
-		connections, err := a.api.findWorker(id, "", true)
+		connections, err := a.api.findWorker(id, true)
 		return workerVersion(connections), err
 	}
 	return s

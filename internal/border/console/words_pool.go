@@ -2,6 +2,31 @@ package console
 
 // poolWords are the texts about the calls and the workers of a function.
 var poolWords = map[string]text{
+	// Functions and workers that are not there.
+	"FunctionIsAbsent": {
+		"%s has no worker, and no task of it waits or runs. Its workers have stopped, drained or lost their connections, or none has offered this name.",
+		"%s no tiene trabajadores, ni tareas en espera o en curso. Sus trabajadores se han detenido, se han retirado o han perdido la conexión, o ninguno ha ofrecido este nombre.",
+	},
+	"WorkerIsAbsent": {
+		"%s is not connected. It has stopped, drained or lost its connection, or no worker has had this ID.",
+		"%s no está conectado. Se ha detenido, se ha retirado o ha perdido la conexión, o ningún trabajador ha tenido este ID.",
+	},
+	"WorkerHasLeft": {
+		"%s has left: it has stopped, drained or lost its connection. This console last saw it %s ago.",
+		"%s se ha ido: se ha detenido, se ha retirado o ha perdido la conexión. Esta consola lo vio por última vez hace %s.",
+	},
+	"WorkerHasDrained": {
+		"%s has drained and left. This console last saw it %s ago.",
+		"%s se ha retirado y se ha ido. Esta consola lo vio por última vez hace %s.",
+	},
+	"FollowsFunction": {"This page shows the function as soon as it has a worker or a task.", "Esta página mostrará la función en cuanto tenga un trabajador o una tarea."},
+	"FollowsWorker":   {"This page shows the worker as soon as it connects with this ID.", "Esta página mostrará el trabajador en cuanto se conecte con este ID."},
+	"Successors":      {"Connected since then, from the same host and for the same function:", "Conectados desde entonces, desde la misma máquina y para la misma función:"},
+	"NoWorkersOf":     {"No worker offers %s.", "Ningún trabajador ofrece %s."},
+	"RemoveFilter":    {"Remove the filter", "Quitar el filtro"},
+	"NoSuchFailures":  {"No task that matches has failed.", "No ha fallado ninguna tarea que coincida."},
+	"FilteredBy":      {"Filtered by", "Filtrado por"},
+
 	// Calls.
 	"Calls":             {"Calls", "Llamadas"},
 	"CallsOfAMinute":    {"Calls in the last minute", "Llamadas del último minuto"},

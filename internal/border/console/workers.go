@@ -48,7 +48,9 @@ func workerPath(w *pb.Worker) string {
 }
 
 func (p *page) workers() (any, error) {
-	resp, err := p.api.admin.ListWorkers(p.r.Context(), &pb.ListWorkersRequest{PageSize: 50, PageToken: p.r.FormValue("page"), Function: p.r.FormValue("function"), Cluster: p.wholeCluster()})
+	function := p.r.FormValue("function")
+	req := &pb.ListWorkersRequest{PageSize: 50, PageToken: p.r.FormValue("page"), Function: function, Cluster: p.wholeCluster()}
+	resp, err := p.api.admin.ListWorkers(p.r.Context(), req)
 	if err != nil {
 		return nil, err
 	}
@@ -62,30 +64,39 @@ func (p *page) workers() (any, error) {
 		isLost := func(found *pb.Problem) bool { return found.GetKind() == string(problem.WorkerLost) }
 		lost.List = p.problemRows(p.listProblems(), isLost)
 	}
+	nothing := p.T["NoWorkers"]
+	if function != "" {
+		p.showFilter([]named{{p.T["Function"], short(function, 128)}})
+		nothing = fmt.Sprintf(p.T["NoWorkersOf"], short(function, 128))
+	}
 	return struct {
-		Workers  []workerData
-		Problems problemsData
-		Next     string
-	}{all, lost, p.next(resp.NextPageToken)}, nil
+		Workers       []workerData
+		Problems      problemsData
+		Next, Nothing string
+	}{all, lost, p.next(resp.NextPageToken), nothing}, nil
 }
 
 // worker shows one worker at one of its balancers, with the progress of its tasks.
 func (p *page) worker() (any, error) {
 	id := p.r.FormValue("id")
-	connections, err := p.api.findWorker(id, p.r.FormValue("at"), p.wholeCluster())
+	connections, err := p.api.findWorker(id, p.wholeCluster())
+	if status.Code(err) == codes.NotFound && id != "" {
+		return p.absentWorker(id)
+	}
 	if err != nil {
 		return nil, err
 	}
-	w := connections[0]
+	isAsked := func(w *pb.Worker) bool { return w.GetNode() == p.r.FormValue("at") }
+	w := connections[max(0, slices.IndexFunc(connections, isAsked))] // it may have returned to another balancer
+	p.c.sightings.note(w)
 	d := p.describe(w)
 	p.Title, d.Running = strings.TrimSpace(p.T["Worker"]+" "+id+" "+d.At), p.running(w)
 	d.WorkerFigures = p.workerTable(w)
 	return d, nil
 }
 
-// findWorker returns the connections of a worker, of which there is at least one. Unless at is empty, it returns only
-// those to that balancer.
-func (cl *clients) findWorker(id, at string, cluster bool) (connections []*pb.Worker, _ error) {
+// findWorker returns the connections of a worker, of which there is at least one.
+func (cl *clients) findWorker(id string, cluster bool) (connections []*pb.Worker, _ error) {
 	for req := (&pb.ListWorkersRequest{Cluster: cluster}); ; {
 		resp, err := cl.admin.ListWorkers(cl.r.Context(), req)
 		if err != nil {
@@ -93,7 +104,7 @@ func (cl *clients) findWorker(id, at string, cluster bool) (connections []*pb.Wo
 		}
 		listed := resp.GetWorkers()
 		for _, w := range listed {
-			if w.GetWorkerId() == id && (at == "" || w.GetNode() == at) {
+			if w.GetWorkerId() == id {
 				connections = append(connections, w)
 			}
 		}
@@ -103,8 +114,6 @@ func (cl *clients) findWorker(id, at string, cluster bool) (connections []*pb.Wo
 		case req.GetPageToken() != "" && !passed:
 		case len(connections) > 0:
 			return connections, nil
-		case slices.Contains(resp.GetCoverage().GetNodes(), at):
-			return nil, status.Errorf(codes.NotFound, "worker %s is not connected to %s", short(id, 128), at)
 		default:
 			where := cmp.Or(searched(resp.GetCoverage()), " to this balancer")
 			return nil, status.Errorf(codes.NotFound, "worker %s is not connected%s", short(id, 128), where)

@@ -384,7 +384,7 @@ func TestPools_EndlessDistinctErrors_StayWithinTheirCountedBytes(t *testing.T) {
 		for i := range 5 {
 			d.s.Leave(d.now, balance.Leaving{Session: d.s.FindSession(fmt.Sprint("w", i))})
 		}
-		if left := d.s.Memory().Keys; left > limit/2+len(functions)*150 { // their names are remembered
+		if left := d.s.Memory().Keys; left > limit/2+len(functions)*200 { // their names and last workers are remembered
 			t.Errorf("%d bytes are left without workers", left)
 		}
 	}

@@ -28,9 +28,13 @@ func ReleasedTopic[Q, A any](name string, e Encoding) Topic[Q, A] { return Topic
 // Reply is the answer of one balancer, or why there is none.
 type Reply[A any] struct {
 	Balancer string // its name
+	Address  string // its gRPC port; empty if it was not asked
 	Answer   A
 	Err      error // ErrNoAnswer, ErrTooOld, an error of the store, or the text of the handler's error
 }
+
+// NameWithAddress returns how people know a balancer whose name another one has too.
+func NameWithAddress(name, address string) string { return name + " (" + address + ")" }
 
 // Carrier carries the encoded questions of topics for all balancers. A Box is one.
 type Carrier interface {
@@ -82,7 +86,7 @@ func (t Topic[Q, A]) question(q Q) Question {
 func (t Topic[Q, A]) replies(encoded []Reply[json.RawMessage]) []Reply[A] {
 	all := make([]Reply[A], len(encoded))
 	for i, r := range encoded {
-		if all[i] = (Reply[A]{Balancer: r.Balancer, Err: r.Err}); r.Err != nil {
+		if all[i] = (Reply[A]{Balancer: r.Balancer, Address: r.Address, Err: r.Err}); r.Err != nil {
 			continue
 		}
 		var err error

@@ -74,8 +74,9 @@ function refresh() {
   request.timeout = 60000;
   request.onloadend = () => {
     const main = request.response?.querySelector("main");
+    const exists = request.status === 200 || request.status === 404 && !!main?.querySelector("#live"); // its worker may return
     if (request.status === 0 || request.status === 429 || request.status >= 500) showStale(true);
-    else if (request.status !== 200 || !main || new URL(request.responseURL).pathname !== location.pathname) return location.reload(); // the page says why
+    else if (!exists || !main || new URL(request.responseURL).pathname !== location.pathname) return location.reload(); // the page says why
     else if (!paused() && !aims) {
       const notice = document.getElementById("notice");
       if (notice) main.querySelector(".title").after(notice.cloneNode(true));

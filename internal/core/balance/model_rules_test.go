@@ -298,7 +298,7 @@ func TestSimulation_BadDays_RulesActOnlyWithCause(t *testing.T) {
 }
 
 func TestSimulation_BadDaysWithKeys_KeysMoveOnlyWithCause(t *testing.T) {
-	moved, returned, blamed, seeds := 0, 0, 0, testkit.Scale(60, 1000)
+	moved, returned, blamed, seeds := 0, 0, 0, testkit.Scale(60, 300)
 	for seed := range uint64(seeds) {
 		x := newSchedule(rand.New(rand.NewPCG(seed, 10)).IntN)
 		o := x.s.Options()

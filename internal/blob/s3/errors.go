@@ -50,6 +50,7 @@ var remedies = map[string]string{
 	"ServiceUnavailable":           overload,
 	"InternalError":                overload,
 	"XMinioStorageFull":            "free space on the disks of the store",
+	"InsufficientStorage":          "free space on the disks of the store",
 	"QuotaExceeded":                "raise the quota of the store, or delete objects",
 }
 

@@ -48,7 +48,8 @@ func (b *balancer) trouble() {
 
 // problems are the texts of the overview after trouble.
 var problems = []string{
-	"invoice.send: 45 failed tasks in the last hour.", "No worker offers images.scale; tasks that wait: 3, the oldest for",
+	"invoice.send: 45 failed tasks in the last hour.",
+	"No worker offers images.scale; the worker resizer-3 left last,", "ago; tasks that wait: 3, the oldest for",
 	"resizer-3 from 127.0.0.1 keeps dying: lost 3 times", "shop-1: hung handlers hold 1 of 6 slots (pdf.render).",
 	"totals: the last 2 runs failed; paused by failures", "skipped (an earlier run had not ended)",
 }

@@ -82,6 +82,15 @@ func TestCluster_BalancerHangs_ViewsAndDrainNameIt(t *testing.T) {
 	workers.WaitLine(`did not answer: b\.`)
 }
 
+// behindOneProxy marks requests as a proxy before all balancers does. The name of the cookie has that proxy's port.
+type behindOneProxy struct{ *http.Transport }
+
+func (p behindOneProxy) RoundTrip(r *http.Request) (*http.Response, error) {
+	r = r.Clone(r.Context())
+	r.Header.Set("X-Forwarded-Host", "localhost:8000")
+	return p.Transport.RoundTrip(r)
+}
+
 func TestCluster_Console_HasOneSessionAndOnePictureAtAllBalancers(t *testing.T) {
 	testkit.Long(t)
 	t.Parallel()
@@ -102,7 +111,7 @@ func TestCluster_Console_HasOneSessionAndOnePictureAtAllBalancers(t *testing.T) 
 	if err != nil {
 		t.Fatal(err)
 	}
-	browser := &http.Client{Jar: jar}
+	browser := &http.Client{Jar: jar, Transport: behindOneProxy{&http.Transport{}}}
 	defer browser.CloseIdleConnections()
 	read := func(resp *http.Response, err error) string {
 		t.Helper()

@@ -4,12 +4,14 @@ import (
 	"context"
 	"errors"
 	"strings"
+	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/protobuf/proto"
 
 	"reparto/client/internal/retry"
+	pb "reparto/gen/reparto/v1"
 )
 
 // Invoke makes a unary call for which this package has no method; package client/admin
@@ -18,11 +20,25 @@ import (
 // long as the connect timeout, so the call must be safe to repeat. The error is an
 // *Error.
 func (c *Client) Invoke(ctx context.Context, method string, req, resp proto.Message) error {
-	_, err := callWithRetry(ctx, c, "", func(ctx context.Context, req *proto.Message, o ...grpc.CallOption) (*proto.Message, error) {
+	if c.isClosed() {
+		return c.errClosed("")
+	}
+	policy := c.policy()
+	if method == pb.PayloadService_CollectBlobs_FullMethodName {
+		policy.Work = collectionTime
+	}
+	invoke := func(ctx context.Context, req *proto.Message, o ...grpc.CallOption) (*proto.Message, error) {
 		return nil, c.guard.Invoke(ctx, method, *req, resp, o...)
-	}, &req)
-	return err
+	}
+	if _, err := retry.Call(ctx, policy, invoke, &req); err != nil {
+		return c.callError(ctx, "", err)
+	}
+	return nil
 }
+
+// collectionTime is how long a balancer may take to collect its blob store. It lists all objects, and deletes none in
+// the first minute after its start.
+const collectionTime = time.Hour
 
 // callWithRetry is retry.Call with the errors of this package. It also ends when the
 // Client is closed.

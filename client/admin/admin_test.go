@@ -53,10 +53,29 @@ func (b *balancer) DrainWorker(context.Context, *pb.DrainWorkerRequest) (*pb.Dra
 	return nil, status.Error(codes.NotFound, "no worker of that id")
 }
 
+// slowCollector takes two minutes to collect its blob store.
+type slowCollector struct {
+	pb.UnimplementedPayloadServiceServer
+}
+
+func (slowCollector) CollectBlobs(context.Context, *pb.CollectBlobsRequest) (*pb.CollectBlobsResponse, error) {
+	time.Sleep(2 * time.Minute) // simulated
+	return &pb.CollectBlobsResponse{Blobs: 3}, nil
+}
+
+func TestCollectBlobs_TakesMinutes_ReturnsItsResult(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		if got, err := serve(t, &balancer{}).CollectBlobs(t.Context(), false); err != nil || got.Blobs != 3 {
+			t.Errorf("got %+v, %v", got, err)
+		}
+	})
+}
+
 func serve(t *testing.T, b *balancer) *admin.Admin {
 	t.Helper()
 	l, s := bufconn.Listen(1<<20), grpc.NewServer()
 	pb.RegisterAdminServiceServer(s, b)
+	pb.RegisterPayloadServiceServer(s, slowCollector{})
 	var serving sync.WaitGroup
 	serving.Go(func() { _ = s.Serve(l) })
 	conn, err := grpc.NewClient("passthrough:///admin", grpc.WithTransportCredentials(insecure.NewCredentials()),

@@ -35,12 +35,14 @@ type Policy struct {
 	Connect time.Duration
 	// Restart replaces Connect, if it is longer, once the balancer has answered DRAINING.
 	Restart time.Duration
+	// Work is how much longer a try may take, for a call that makes the balancer work or wait for long.
+	Work time.Duration
 	// Life cancels all calls when it ends.
 	Life context.Context
 }
 
 // TryLimit returns how long a single try may take.
-func (p Policy) TryLimit() time.Duration { return maxDiskDelay + p.Connect }
+func (p Policy) TryLimit() time.Duration { return maxDiskDelay + p.Connect + p.Work }
 
 // NoAnswer returns the error of a try that has reached TryLimit.
 func (p Policy) NoAnswer() error {

@@ -29,7 +29,8 @@ func withEachStore(t *testing.T, test func(*testing.T, dispatch.Store)) {
 	})
 	t.Run("postgres", func(t *testing.T) {
 		testkit.Long(t)
-		store, err := postgres.Open(t.Context(), servers.SharedPostgres(t).Database(t), postgres.Options{Node: "a"})
+		options := postgres.Options{Node: "a", Migrate: true}
+		store, err := postgres.Open(t.Context(), servers.SharedPostgres(t).Database(t), options)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -112,6 +112,23 @@ func TestCollect_RequestNamesTheObjectMeanwhile_OnlyOneWins(t *testing.T) {
 	}
 }
 
+// The listing has found no task for the object. Before its mark is read, a job finishes with it.
+func TestCollect_JobOrItsCallbackAppearsAfterTheListing_KeepsTheResult(t *testing.T) {
+	key := newKey(time.Now(), "job", "", memoryTag)
+	for name, id := range map[string]string{"job": "job", "callback": task.CallbackID("job", key)} {
+		t.Run(name, func(t *testing.T) {
+			p, s, used := openWithMarks(t)
+			used(key, task.UsedBlob{IsResult: true})
+			var exists bool
+			s.afterRead = func() { exists = true }
+			p.opt.Known = func(_ context.Context, ids []string) (map[string]bool, error) {
+				return map[string]bool{id: exists && slices.Contains(ids, id)}, nil
+			}
+			wantCollected(t, p, CollectOptions{Abandoned: true}, 0, 1)
+		})
+	}
+}
+
 func TestCollect_StoreOfTasksTakesNoWrites_DeletesOnlyOldObjectsAndSaysSo(t *testing.T) {
 	p, s, used := openWithMarks(t)
 	recent := used(newKey(time.Now(), "recent", "", memoryTag), task.UsedBlob{})

@@ -148,6 +148,24 @@ func (s *scene) stepper(parts int) worker.Handler {
 	}
 }
 
+// The balancer is back within the lease, and its worker only afterwards, but within the claim window.
+func TestRoll_WorkerClaimsAHandedOverJobAfterTheLease_JobStartsOnce(t *testing.T) {
+	play(t, func(s *scene) {
+		s.linked = true
+		owner, peer := s.pair()
+		f := frontOf(peer)
+		s.workerBehind(f, "w", "f")
+		id := s.running(owner, 2*time.Minute)
+		terminate(peer)
+		f.Store(&member{address: "127.0.0.99:9090"}) // nothing listens there
+		time.Sleep(nearlyALease)                     // simulated
+		peer = s.balancer(1)
+		time.Sleep(5 * time.Second) // simulated: the lease ends
+		f.Store(peer)
+		s.wantOnce(owner, id)
+	})
+}
+
 func TestRoll_HandedOverJobEndsWhileItsBalancerIsAway_ResultCounts(t *testing.T) {
 	play(t, func(s *scene) {
 		s.linked = true

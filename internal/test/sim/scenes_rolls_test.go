@@ -97,6 +97,13 @@ func TestRoll_JobWasHandedOver_ContinuesAtItsWorker(t *testing.T) {
 			s.restart(s.restart(peer, 1, nearlyALease), 1, 0)
 			return owner
 		},
+		"the worker's balancer is killed": func(s *scene, owner, peer *member) *member {
+			time.Sleep(10 * time.Second) // simulated: the job has saved steps
+			peer.kill()
+			time.Sleep(5 * time.Second) // simulated
+			s.balancer(1)
+			return owner
+		},
 		"both restart at once": func(s *scene, owner, peer *member) *member {
 			owner.stop()
 			terminate(peer)

@@ -186,7 +186,11 @@ func TestFailingKey_EndlessKeys_TakeOneCountedEntryForEachWorker(t *testing.T) {
 	for n := range 300 { // each worker fails every other task
 		r.call(fmt.Sprint("k", n), func(string) bool { return n%6 >= 3 })
 	}
-	if got := r.s.Memory().Attempts; got != 3*streakKeyBytes {
+	with, keys := r.s.Memory(), r.s.Failing.keys
+	r.s.Failing.keys = nil
+	without := r.s.Memory()
+	r.s.Failing.keys = keys
+	if got := with.Keys - without.Keys; got != 3*streakKeyBytes {
 		t.Errorf("the streaks count as %d bytes, want %d", got, 3*streakKeyBytes)
 	}
 	for _, a := range r.started[:3] {

@@ -21,7 +21,7 @@ func State(x *dispatch.Explanation, why *pb.Failure) string {
 	}
 	if x.HolderRestarts {
 		return fmt.Sprintf("It is %s. Balancer %s has stopped, and continues it after its restart. "+
-			"If that balancer is not back within --lease, another one adopts the task.", r.State, x.Holder)
+			"If that balancer is not back within its lease, another one adopts the task.", r.State, x.Holder)
 	}
 	if x.Holder != "" {
 		return fmt.Sprintf("It is %s. Balancer %s holds it and has not answered, so no more is known. If that balancer is gone, another one adopts the task.", r.State, x.Holder)

@@ -16,16 +16,15 @@ import (
 	"reparto/internal/test/testkit/servers"
 )
 
-// withEachStore runs a test with a new store of each kind.
-func withEachStore(t *testing.T, test func(*testing.T, dispatch.Store)) {
-	t.Run("memory", func(t *testing.T) { test(t, memory.New()) })
+func TestFailures_HandledChildrenHaveTheSameError_RowAndButtonsLeaveThemOut(t *testing.T) {
+	t.Run("memory", func(t *testing.T) { leavesHandledChildrenOut(t, memory.New()) })
 	t.Run("file", func(t *testing.T) {
 		store, err := file.Open(t.Context(), t.TempDir(), file.Options{})
 		if err != nil {
 			t.Fatal(err)
 		}
 		t.Cleanup(func() { store.Close() })
-		test(t, store)
+		leavesHandledChildrenOut(t, store)
 	})
 	t.Run("postgres", func(t *testing.T) {
 		testkit.Long(t)
@@ -35,7 +34,7 @@ func withEachStore(t *testing.T, test func(*testing.T, dispatch.Store)) {
 			t.Fatal(err)
 		}
 		t.Cleanup(func() { store.Close(testkit.Patience) })
-		test(t, store)
+		leavesHandledChildrenOut(t, store)
 	})
 }
 
@@ -53,45 +52,43 @@ func addOrder(t *testing.T, store dispatch.Store, id string, state task.State, w
 	return charge.ID
 }
 
-func TestFailures_HandledChildrenHaveTheSameError_RowAndButtonsLeaveThemOut(t *testing.T) {
-	withEachStore(t, func(t *testing.T, store dispatch.Store) {
-		var handled []string
-		for i := range 5 {
-			handled = append(handled, addOrder(t, store, fmt.Sprint("waits", i), task.Scheduled, "", "HTTP 402"))
-		}
-		handled = append(handled, addOrder(t, store, "done", task.Succeeded, "", "HTTP 402"))
-		handled = append(handled, addOrder(t, store, "buggy", task.Failed, "BUG", "HTTP 402"))
-		for i, message := range []string{"HTTP 402", "HTTP 402", "HTTP 4021"} {
-			addOrder(t, store, fmt.Sprint("fails", i), task.Failed, "DEPENDENCY_FAILED", message)
-		}
-		s := open(t, store, nil)
-		_, _, page := s.get("find?q=http+4021")
-		shows(t, page, "HTTP 4021", "!HTTP 402 ")
+func leavesHandledChildrenOut(t *testing.T, store dispatch.Store) {
+	var handled []string
+	for i := range 5 {
+		handled = append(handled, addOrder(t, store, fmt.Sprint("waits", i), task.Scheduled, "", "HTTP 402"))
+	}
+	handled = append(handled, addOrder(t, store, "done", task.Succeeded, "", "HTTP 402"))
+	handled = append(handled, addOrder(t, store, "buggy", task.Failed, "BUG", "HTTP 402"))
+	for i, message := range []string{"HTTP 402", "HTTP 402", "HTTP 4021"} {
+		addOrder(t, store, fmt.Sprint("fails", i), task.Failed, "DEPENDENCY_FAILED", message)
+	}
+	s := open(t, store, nil)
+	_, _, page := s.get("find?q=http+4021")
+	shows(t, page, "HTTP 4021", "!HTTP 402 ")
 
-		_, _, page = s.get("failures?function=charge")
-		rows := elements(s.parse(page), "tr")[1:]
-		for i, want := range []int{3, 2, 1} {
-			links := linksOf(rows[i])
-			_, _, list := s.get(links[0])
-			count, listed := textOf(elements(rows[i], "a")[0]), strings.Count(list, `name="task"`)
-			if count != fmt.Sprint(want) || listed != want {
-				t.Errorf("row %d counts %s tasks and lists %d, want %d", i, count, listed, want)
-			}
-			_, _, question := s.get(links[2])
-			sentence := fmt.Sprintf("with their runs: %d. Runs that would be retried: %[1]d.", want)
-			shows(t, question, sentence, "!left out")
-			_, _, question = s.get(links[3])
-			shows(t, question, fmt.Sprintf("would be deleted: %d.", want))
+	_, _, page = s.get("failures?function=charge")
+	rows := elements(s.parse(page), "tr")[1:]
+	for i, want := range []int{3, 2, 1} {
+		links := linksOf(rows[i])
+		_, _, list := s.get(links[0])
+		count, listed := textOf(elements(rows[i], "a")[0]), strings.Count(list, `name="task"`)
+		if count != fmt.Sprint(want) || listed != want {
+			t.Errorf("row %d counts %s tasks and lists %d, want %d", i, count, listed, want)
 		}
+		_, _, question := s.get(links[2])
+		sentence := fmt.Sprintf("with their runs: %d. Runs that would be retried: %[1]d.", want)
+		shows(t, question, sentence, "!left out")
+		_, _, question = s.get(links[3])
+		shows(t, question, fmt.Sprintf("would be deleted: %d.", want))
+	}
 
-		_, _, question := s.get(linksOf(rows[1])[3])
-		_, _, page = s.send("bulk", s.fieldsOfForm(question, "bulk"))
-		shows(t, page, "Tasks deleted: 2.")
-		_, _, question = s.get(linksOf(rows[0])[2])
-		s.send("bulk", s.fieldsOfForm(question, "bulk"))
-		s.wantStates("FAILED FAILED QUEUED", "buggy", "fails0", "fails2")
-		s.wantStates(strings.Join(times(len(handled), "FAILED"), " "), handled...)
-	})
+	_, _, question := s.get(linksOf(rows[1])[3])
+	_, _, page = s.send("bulk", s.fieldsOfForm(question, "bulk"))
+	shows(t, page, "Tasks deleted: 2.")
+	_, _, question = s.get(linksOf(rows[0])[2])
+	s.send("bulk", s.fieldsOfForm(question, "bulk"))
+	s.wantStates("FAILED FAILED QUEUED", "buggy", "fails0", "fails2")
+	s.wantStates(strings.Join(times(len(handled), "FAILED"), " "), handled...)
 }
 
 func TestFailures_RunWentOnAfterARejection_CountsOnlyTheLastOne(t *testing.T) {

@@ -65,9 +65,10 @@ func (c *caller) blobs(ctx context.Context) error {
 }
 
 const blobsCollectLong = `gc deletes the objects that belong to no task any more, and uploads that were
-begun and left. It frees those of deleted jobs at once, unless another task refers
-to them. Any other object stays for an hour longer than a submitted task may take
-(25 h by default). The balancer deletes objects of that age every 10 minutes.
+begun and left. It frees those of deleted jobs at once, unless another task
+refers to them. Any other object stays for an hour longer than a submitted task
+may take (25 h by default). The balancer deletes objects of that age every 10
+minutes.
 
 The objects of other stores of tasks stay, also those from before this store
 was imported or copied. Give --foreign once no other store uses the blob store.

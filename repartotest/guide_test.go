@@ -100,7 +100,7 @@ func TestGuide_EachBlockOfCode_IsInThisFile(t *testing.T) {
 		return strings.ReplaceAll(string(content), "\t", "")
 	}
 	source := read("guide_test.go") + read("clock_test.go")
-	source += read("guide_jobs_test.go") + read("../cmd/outbox/jobs_test.go")
+	source += read("guide_jobs_test.go") + read("../internal/program/outbox/jobs_test.go")
 	source += read("../internal/server/embedded/asynq_test.go")
 	guides := read("../docs/reference/go.md") + read("../docs/reference/outbox.md")
 	guides += read("../docs/guides/river.md") + read("../docs/guides/asynq.md")

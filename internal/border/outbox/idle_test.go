@@ -19,7 +19,7 @@ import (
 // An idle relay only polls with one cheap query, and starts a transaction to move rows when the poll finds work. The
 // test checks that an idle relay notices a delayed task, a signal, and a refused task that is retried. Only one of
 // these rows becomes ready at a time. Otherwise the transaction for one row could also move a row that the poll has
-// missed, and hide that fault. Most tests of the relay are in cmd/outbox.
+// missed, and hide that fault. Most tests of the relay are in internal/program/outbox.
 func TestRelay_Idle_FindsEachKindOfWork(t *testing.T) {
 	db, err := pgxpool.New(t.Context(), servers.SharedPostgres(t).Database(t))
 	if err != nil {

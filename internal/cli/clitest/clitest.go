@@ -5,6 +5,7 @@ package clitest
 import (
 	"flag"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 
@@ -46,7 +47,7 @@ func Keys(t T, c *cobra.Command, reloadable []string) {
 	t.Helper()
 	program := c.Name()
 	cli.NameAsInstalled(c)
-	page, err := os.ReadFile(filepath.Join("..", "..", "docs", "reference", "flags.md"))
+	page, err := os.ReadFile(reference(t, "flags.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -76,7 +77,7 @@ func withoutRepeats(table, earlier string) string {
 // With -rewrite it writes the text there instead.
 func compare(t T, page, program, text string) {
 	t.Helper()
-	path := filepath.Join("..", "..", "docs", "reference", page)
+	path := reference(t, page)
 	raw, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
@@ -94,6 +95,16 @@ func compare(t T, page, program, text string) {
 			t.Fatal(err)
 		}
 	default:
-		t.Fatalf("%s does not say what %s --help says; write it anew with: go test ./cmd/%[2]s -run Flags_Documentation -rewrite", path, program)
+		t.Fatalf("%s does not say what %s --help says; write it anew with: make flags", path, program)
 	}
+}
+
+// reference returns the path of a page in docs/reference.
+func reference(t T, page string) string {
+	t.Helper()
+	goMod, err := exec.Command("go", "env", "GOMOD").Output()
+	if err != nil {
+		t.Fatal(err)
+	}
+	return filepath.Join(filepath.Dir(string(goMod)), "docs", "reference", page)
 }

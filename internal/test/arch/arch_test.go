@@ -21,6 +21,7 @@ var floors = [][]string{
 	{"internal/api", "worker/typed"},
 	{"internal/border"},
 	{"internal/server", "internal/cli", "repartotest"},
+	{"internal/program"},
 	{"cmd", "."},
 }
 

@@ -20,7 +20,7 @@ import (
 )
 
 // faultyBalancer is a balancer with a disk that fails on request. It is the test binary
-// of cmd/balancer, which calls the balancer's run function.
+// of internal/program/balancer, which calls the balancer's run function.
 type faultyBalancer struct {
 	*balancer
 	control *os.File // its standard input
@@ -30,7 +30,7 @@ func startFaultyBalancer(t *testing.T, args ...string) *faultyBalancer {
 	t.Helper()
 	binary := binaries.Path(t, "faulty-balancer")
 	if _, err := os.Stat(binary); err != nil {
-		if out, err := exec.Command("go", "test", "-c", "-ldflags=-s -w", "-o", binary, "reparto/cmd/balancer").CombinedOutput(); err != nil {
+		if out, err := exec.Command("go", "test", "-c", "-ldflags=-s -w", "-o", binary, "reparto/internal/program/balancer").CombinedOutput(); err != nil {
 			t.Fatalf("build the balancer with a disk that breaks: %v\n%s", err, out)
 		}
 	}

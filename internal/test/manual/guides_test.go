@@ -36,7 +36,7 @@ var guides = slices.Concat(callGuides, jobGuides, limitGuides, queueSizeGuides, 
 // testedElsewhere names the test of each page whose code needs more than a balancer, such as a framework.
 var testedElsewhere = map[string]string{
 	"docs/guides/agents.md":   "sdk/python/tests/adapters/test_openai_agents.py",
-	"docs/guides/amqp.md":     "cmd/amqp/main_test.go",
+	"docs/guides/amqp.md":     "internal/program/amqp/main_test.go",
 	"docs/guides/asynq.md":    "internal/server/embedded/asynq_test.go",
 	"docs/guides/bullmq.md":   "sdk/typescript/frameworks/guides.mjs",
 	"docs/guides/celery.md":   "sdk/python/tests/frameworks/test_guides.py",

@@ -1,4 +1,4 @@
-"""Rows for the outbox. cmd/outbox tests them with PostgreSQL and its drivers."""
+"""Rows for the outbox. internal/program/outbox tests them with the real drivers."""
 
 import asyncio
 from datetime import datetime, timezone

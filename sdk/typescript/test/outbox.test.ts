@@ -1,4 +1,4 @@
-// cmd/outbox tests the rows with PostgreSQL and its drivers.
+// internal/program/outbox tests the rows with PostgreSQL and its drivers.
 
 import { expect, test, vi } from "vitest";
 import { z } from "zod";

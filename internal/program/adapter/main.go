@@ -30,6 +30,9 @@ func run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.
 	return cli.Run(ctx, newCommand(), args, stdin, stdout, stderr)
 }
 
+// Summary says in one line what the program does.
+const Summary = "Serve programs that speak the old text protocol"
+
 const long = `adapter serves programs that speak the old text protocol: clients on one port,
 workers on another. To the balancer it is a gRPC client and a gRPC worker like
 any other.
@@ -76,7 +79,7 @@ func newFlags() (*cobra.Command, *flags) {
 	f := &flags{}
 	c := &cobra.Command{
 		Use:     "adapter [flags]",
-		Short:   "Serve programs that speak the old text protocol",
+		Short:   Summary,
 		Long:    long,
 		Example: examples,
 		Args:    cobra.NoArgs,

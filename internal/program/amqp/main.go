@@ -29,6 +29,9 @@ func run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.
 	return cli.Run(ctx, newCommand(), args, stdin, stdout, stderr)
 }
 
+// Summary says in one line what the program does.
+const Summary = "Run the messages of RabbitMQ queues as tasks"
+
 const long = `amqp lets programs that speak only AMQP use a balancer. Each message of a RabbitMQ
 queue becomes a durable task. If the message has a reply_to, the outcome is
 published there.
@@ -74,7 +77,7 @@ func newFlags() (*cobra.Command, *flags) {
 	f := &flags{}
 	c := &cobra.Command{
 		Use:     "amqp --from QUEUE=FUNCTION [flags]",
-		Short:   "Run the messages of RabbitMQ queues as tasks",
+		Short:   Summary,
 		Long:    long,
 		Example: examples,
 		Args:    cobra.NoArgs,

@@ -41,6 +41,9 @@ func run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.
 	return cli.Run(ctx, newCommand(), args, stdin, stdout, stderr)
 }
 
+// Summary says in one line what the program does.
+const Summary = "Assign tasks to workers"
+
 const long = `balancer accepts tasks from clients over gRPC, assigns them round-robin to the
 connected workers, and returns the results. It also serves programs that speak
 the old text protocol, on two ports of their own.
@@ -100,7 +103,7 @@ func newCommand() *cobra.Command {
 func newSettings() (*cobra.Command, *settings) {
 	o := &settings{}
 	cmd := &cobra.Command{
-		Use: "balancer", Short: "Assign tasks to workers", Long: long, Example: example, Args: o.checkNoArgs,
+		Use: "balancer", Short: Summary, Long: long, Example: example, Args: o.checkNoArgs,
 	}
 	o.addFlags(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {

@@ -29,6 +29,9 @@ func run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.
 	return cli.Run(ctx, newCommand(), args, stdin, stdout, stderr)
 }
 
+// Summary says in one line what the program does.
+const Summary = "Relay the tasks that an application commits to its PostgreSQL"
+
 const long = `outbox lets an application enqueue tasks inside its own transactions. The
 application calls a SQL function in its PostgreSQL:
 
@@ -71,7 +74,7 @@ func newCommand() *cobra.Command {
 func newFlags() (*cobra.Command, *flags) {
 	f := &flags{}
 	c := &cobra.Command{
-		Use: "outbox --from URL [flags]", Short: "Relay the tasks that an application commits to its PostgreSQL",
+		Use: "outbox --from URL [flags]", Short: Summary,
 		Long: long, Example: examples, Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error { return f.serve(c) },
 	}

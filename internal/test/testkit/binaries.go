@@ -1,6 +1,7 @@
 package testkit
 
 import (
+	"errors"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -22,6 +23,9 @@ type Binaries struct {
 	err  error
 	log  []byte
 }
+
+// inReparto are the programs that cmd/reparto holds. As in a release, they are further names of that one file.
+var inReparto = []string{"adapter", "amqp", "balancer", "client", "outbox"}
 
 // Path returns the path of a program. The first call builds all of them.
 func (b *Binaries) Path(t testing.TB, program string) string {
@@ -45,16 +49,28 @@ func (b *Binaries) build() {
 		}
 		programs = strings.Fields(strings.ReplaceAll(string(names), "reparto/cmd/", ""))
 	}
-	args := []string{"build", "-buildvcs=false", "-ldflags=-s -w", "-o", b.dir}
+	var links, files []string
 	for _, p := range programs {
+		if slices.Contains(inReparto, p) {
+			links, p = append(links, p), "reparto"
+		}
+		if !slices.Contains(files, p) {
+			files = append(files, p)
+		}
+	}
+	args := []string{"build", "-buildvcs=false", "-ldflags=-s -w", "-o", b.dir}
+	for _, p := range files {
 		kept.Get(filepath.Join(b.dir, p+exe)) // go build links it again only if it is out of date
 		args = append(args, "reparto/cmd/"+p)
 	}
 	if b.log, b.err = exec.Command("go", args...).CombinedOutput(); b.err != nil {
 		return
 	}
-	for _, p := range programs {
+	for _, p := range files {
 		kept.Put(filepath.Join(b.dir, p+exe))
+	}
+	for _, p := range links {
+		b.err = errors.Join(b.err, os.Link(filepath.Join(b.dir, "reparto"+exe), filepath.Join(b.dir, p+exe)))
 	}
 }
 

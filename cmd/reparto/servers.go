@@ -1,0 +1,68 @@
+package main
+
+import (
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"reparto/internal/program/adapter"
+	"reparto/internal/program/amqp"
+	"reparto/internal/program/balancer"
+	"reparto/internal/program/outbox"
+)
+
+// server is a program that this file holds beside the command line.
+type server struct {
+	name    string
+	summary string // its line in "reparto --help"
+	main    func() // reads os.Args, and ends the process
+}
+
+var servers = []server{
+	{"adapter", adapter.Summary, adapter.Main},
+	{"amqp", amqp.Summary, amqp.Main},
+	{"balancer", balancer.Summary, balancer.Main},
+	{"outbox", outbox.Summary, outbox.Main},
+}
+
+const installedPrefix = "reparto-"
+
+// choose returns the server that a process's arguments name, and the arguments with which it would have been started
+// under its own name. The server is nil if the arguments are for the command line.
+func choose(args []string) (*server, []string) {
+	if s := byFileName(args[0]); s != nil {
+		return s, args
+	}
+	words := args[1:]
+	var before, after []string
+	switch {
+	case len(words) > 1 && words[0] == "help":
+		words, after = words[1:], []string{"--help"}
+	case len(words) > 2 && isCompletion(words[0]): // the last word is the one to complete
+		words, before = words[1:], words[:1]
+	}
+	for i, s := range servers {
+		if len(words) > 0 && words[0] == s.name {
+			return &servers[i], slices.Concat([]string{installedPrefix + s.name}, before, words[1:], after)
+		}
+	}
+	return nil, args
+}
+
+// byFileName returns the server that a file is named after, or nil. The image has names such as "balancer", and a
+// user may keep a copy such as "reparto-balancer-0.13.exe".
+func byFileName(path string) *server {
+	name := strings.ToLower(filepath.Base(path)) // Windows passes the name as it was typed
+	for i, s := range servers {
+		if strings.HasPrefix(strings.TrimPrefix(name, installedPrefix), s.name) {
+			return &servers[i]
+		}
+	}
+	return nil
+}
+
+func isCompletion(word string) bool {
+	return word == cobra.ShellCompRequestCmd || word == cobra.ShellCompNoDescRequestCmd
+}

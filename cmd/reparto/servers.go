@@ -52,11 +52,12 @@ func choose(args []string) (*server, []string) {
 }
 
 // byFileName returns the server that a file is named after, or nil. The image has names such as "balancer", and a
-// user may keep a copy such as "reparto-balancer-0.13.exe".
+// user may keep a copy such as "reparto-balancer-0.13".
 func byFileName(path string) *server {
 	name := strings.ToLower(filepath.Base(path)) // Windows passes the name as it was typed
+	name = strings.TrimSuffix(name, ".exe")
 	for i, s := range servers {
-		if strings.HasPrefix(strings.TrimPrefix(name, installedPrefix), s.name) {
+		if name == s.name || strings.HasPrefix(name, installedPrefix+s.name) {
 			return &servers[i]
 		}
 	}

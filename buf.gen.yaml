@@ -9,5 +9,5 @@ plugins:
   - local: ["go", "tool", "-modfile=internal/tools/pinned/go.mod", "protoc-gen-go-grpc"]
     out: gen
     opt: paths=source_relative
-  - local: ["go", "run", "./internal/tools/reasongen"]
+  - local: ["go", "run", "-C", "internal/lab", "./tools/reasongen"]
     out: gen

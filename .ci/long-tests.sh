@@ -4,7 +4,7 @@
 simulation=internal/test/sim
 
 # An ordinary change seldom breaks the long tests of these packages, so the stage more-long runs them.
-long_before_release=(./internal/test/{proxies,recipes})
+long_before_release=(./internal/lab/{proxies,recipes})
 # A landing still runs those whose names begin with this: gRPC's interop cases and etcd, behind each proxy.
 long_at_landing=TestRelay_
 
@@ -40,7 +40,7 @@ run_tests() {
   local package failed=0
   awk '{ tests[$1] = tests[$1] "|" $2 }
     END { for (package in tests) print package, substr(tests[package], 2) }' | sort |
-    begin_with internal/{test/compat,test/proxies,border/amqp,store/postgres,server,test/memory} >"$tmp/packages"
+    begin_with internal/{lab/compat,lab/proxies,border/amqp,store/postgres,server,lab/memory} >"$tmp/packages"
   [ -s "$tmp/packages" ] || die 'no test is marked'
   for package in $exclusive; do
     sed -n "\#/$package #p" "$tmp/packages" | run_packages -parallel 6 "$@" || failed=1
@@ -53,5 +53,5 @@ run_tests() {
 run_packages() {
   # shellcheck disable=SC2016
   xargs -r -d '\n' -n 1 -P 3 bash -c 'read -r package tests <<<"${!#}"
-    go test "$package" -timeout 30m -run "^($tests)\$" "${@:1:$#-1}"' run_packages "$@"
+    go test -C "$package" . -timeout 30m -run "^($tests)\$" "${@:1:$#-1}"' run_packages "$@"
 }

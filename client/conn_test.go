@@ -10,7 +10,7 @@ import (
 	"google.golang.org/protobuf/types/known/emptypb"
 )
 
-// The tests with a real balancer are in internal/test/grpcservices.
+// The tests with a real balancer are in internal/lab/grpcservices.
 
 // ofPlainCall is the code of each plain call, since the scripted balancer has no such service.
 const ofPlainCall = codes.Unimplemented

@@ -1,5 +1,5 @@
 // node generate-codec.mjs DESCRIPTOR_SET
-// Prints src/gen/codec.ts, as internal/tools/wiregen does for Go. src/codec has the code that it calls.
+// Prints src/gen/codec.ts, as internal/lab/tools/wiregen does for Go. src/codec has the code that it calls.
 
 import { readFileSync } from "node:fs";
 import { createFileRegistry, fromBinary, ScalarType } from "@bufbuild/protobuf";

@@ -21,7 +21,7 @@ import (
 
 // TestAttempts_AnythingFails_MatchTheWorkers compares the records of durable tasks with the
 // attempts that workers have run, while links, workers and balancers fail. It is the kill
-// matrix of internal/test/e2e in simulated time, so it reaches rarer orders of events.
+// matrix of internal/lab/e2e in simulated time, so it reaches rarer orders of events.
 func TestAttempts_AnythingFails_MatchTheWorkers(t *testing.T) {
 	for seed := range cmp.Or(*seeds, testkit.Scale[uint64](5, 20)) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {

@@ -15,7 +15,7 @@ import (
 	"reparto/internal/store/faultfs"
 )
 
-// TestMain runs the balancer itself, with a faulty disk, if the tests of internal/test/e2e
+// TestMain runs the balancer itself, with a faulty disk, if the tests of internal/lab/e2e
 // start this binary with REPARTO_TEST_FAULTS.
 func TestMain(m *testing.M) {
 	if os.Getenv("REPARTO_TEST_FAULTS") != "" {

@@ -25,8 +25,8 @@ var floors = [][]string{
 	{"cmd", "."},
 }
 
-// annexes are not part of the product. They may import any room.
-var annexes = []string{"internal/test", "internal/bench", "internal/tools", "docs/examples"}
+// annexes are not part of the product. They may import any room. The laboratory is a module of its own.
+var annexes = []string{"internal/lab", "internal/test", "internal/tools", "docs/examples"}
 
 // restriction forbids the non-test files in some directories to import some packages. Packages of
 // this module begin with "./". A subtree ends with "/...".
@@ -71,9 +71,9 @@ var restrictions = []restriction{
 		why: "programs outside import the SDKs, and must not link the balancer or a driver",
 	},
 	{
-		in: []string{"..."}, exceptIn: []string{"internal/test/...", "internal/bench/...", "cmd/demo"},
+		in: []string{"..."}, exceptIn: []string{"internal/test/...", "cmd/demo"},
 		never: []string{"./internal/test/testkit/...", "testing"},
-		why:   "only tests, benchmarks and the demo use helpers for tests",
+		why:   "only tests and the demo use helpers for tests",
 	},
 }
 
@@ -147,6 +147,8 @@ func TestCheckImport_ForbiddenImport_IsRejected(t *testing.T) {
 		{"repartotest", module, "lower floors"},
 		{"worker", ours("client"), "lower floors"},
 		{"cmd/client", ours("internal/tools/release"), "lower floors"},
+		{"cmd/reparto", ours("internal/lab/conformance"), "lower floors"},
+		{"internal/server", ours("internal/program/balancer"), "lower floors"},
 		{"internal/core/balance", "sync/atomic", "replayed"},
 		{"internal/core/task", "github.com/google/uuid", "replayed"},
 		{"internal/api", ours("internal/core/balance"), "only the dispatcher"},

@@ -11,19 +11,20 @@ import (
 // Another version of one library makes Go compile everything that imports it once more, which costs the gate minutes.
 func TestSideModules_SharedLibraries_HaveTheMainModulesVersions(t *testing.T) {
 	wanted := versionsIn(t, ".")
-	for _, dir := range []string{
-		"internal/bench/peers",
-		"internal/test/browser",
-		"internal/test/deploy",
-		"internal/test/libraries",
-		"internal/tools/pinned/versitygw",
-	} {
+	for _, dir := range []string{"internal/lab", "internal/tools/pinned/versitygw"} {
 		for library, version := range versionsIn(t, dir) {
 			want, shared := wanted[library]
 			if shared && version != want {
 				t.Errorf("%s/go.mod has %s %s: require %s, or replace it with that version", dir, library, version, want)
 			}
 		}
+	}
+}
+
+// The laboratory's workspace would let the product import it there, but not where users build the product.
+func TestProduct_Module_DoesNotRequireTheLaboratory(t *testing.T) {
+	if _, required := versionsIn(t, ".")[module+"/internal/lab"]; required {
+		t.Error("go.mod requires internal/lab: move what the product needs out of the laboratory")
 	}
 }
 

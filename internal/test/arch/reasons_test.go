@@ -12,8 +12,8 @@ var (
 	reasonConstant = regexp.MustCompile(`(?m)^(\t// Deprecated: .*\n)?\t(\w+) +Reason = "(\w+)"`)
 	// Go converts a literal to a reason.Reason silently, so the compiler does not find these.
 	reasonLiteral = regexp.MustCompile(`(?:[rR]eason(?::| ==| !=)|codes\.\w+,|denied\(|Fail\() *"[A-Z_]{3,}"`)
-	// The exam and the stores' suite play workers, which have reasons of their own.
-	notSent = regexp.MustCompile(`^(gen|internal/cli/conformance|internal/store/storetest)/`)
+	// The stores' suite plays workers, which have reasons of their own.
+	notSent = regexp.MustCompile(`^(gen|internal/store/storetest)/`)
 )
 
 // TestReasons_InTheCode_AreThoseOfTheContract: the code names reasons by their constants, and

@@ -24,7 +24,7 @@ func TestScenes_InExactOrders_Pass(t *testing.T) {
 		t.Skip("SKIPPED: make scenes and .ci/seeds run this test")
 	}
 	if !isExact() {
-		t.Fatal("exact orders need the overlay of internal/tools/exact: use make scenes")
+		t.Fatal("exact orders need the overlay of internal/lab/tools/exact: use make scenes")
 	}
 	orders, err := parseRange(*sceneOrders)
 	if err != nil {

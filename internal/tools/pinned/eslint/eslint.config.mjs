@@ -7,7 +7,7 @@ import ts from "typescript-eslint";
 
 const inBrowsers = [
   "internal/border/console/**",
-  "internal/test/browser/**",
+  "internal/lab/browser/**",
   "sdk/typescript/examples/browser/**",
 ];
 

@@ -13,7 +13,7 @@ import (
 )
 
 // withoutIndexes returns a file system with a store of format 5.
-func withoutIndexes(t *testing.T, records []*task.Record) vfs.FS {
+func withoutIndexes(t *testing.T, records []*task.Record) *vfs.MemFS {
 	t.Helper()
 	fs := vfs.NewMem()
 	s := openIn(t, Options{FS: fs})

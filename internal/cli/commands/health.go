@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -27,7 +28,7 @@ reparto.v1.TaskService/Enqueue, its store fails), 3 no connection.`,
 	}
 	c.addFlags(cmd.Flags())
 	cmd.Flags().StringVar(&service, "service", "", "check one service, such as reparto.v1.TaskService")
-	cmd.Flags().StringVar(&process, "if-process", "", "on Linux: succeed without a check unless a process has this `NAME`, for an image that also runs workers")
+	cmd.Flags().StringVar(&process, "if-process", "", "on Linux: succeed without a check unless a process or a running server has this `NAME`, for an image that also runs workers")
 	local := cmd.Flags().Bool("local", false, "if a balancer with --local-health runs in this container, ask that one, without TLS or a token")
 	cli.NoVariable(cmd.Flags(), "local")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
@@ -72,12 +73,28 @@ func localBalancer(wanted bool) (socket string, listens bool) {
 	return socket, true
 }
 
-// mayRun reports whether a process has this name, or the system does not list its processes.
+// mayRun reports whether a process has this name or runs the server of this name, or the system does not list its
+// processes.
 func mayRun(name string) bool {
-	const kept = 15                                // bytes of a name
-	files, _ := filepath.Glob("/proc/[0-9]*/comm") // the pattern is valid
-	return len(files) == 0 || slices.ContainsFunc(files, func(file string) bool {
-		comm, err := os.ReadFile(file)
-		return err == nil && string(comm) == name[:min(len(name), kept)]+"\n"
+	const kept = 15                               // bytes of a name
+	processes, _ := filepath.Glob("/proc/[0-9]*") // the pattern is valid
+	return len(processes) == 0 || slices.ContainsFunc(processes, func(dir string) bool {
+		comm, err := os.ReadFile(dir + "/comm")
+		if err == nil && string(comm) == name[:min(len(name), kept)]+"\n" {
+			return true
+		}
+		line, err := os.ReadFile(dir + "/cmdline")
+		return err == nil && startsServer(strings.Split(string(line), "\x00"), name)
 	})
+}
+
+// startsServer reports whether a command line is "reparto-balancer …" or "reparto balancer …", if the name is
+// "balancer" or "reparto-balancer". The name of the process does not tell, since all servers are in the program reparto.
+func startsServer(args []string, name string) bool {
+	server := strings.TrimPrefix(name, "reparto-")
+	program := filepath.Base(args[0])
+	if program == "reparto" || program == "client" {
+		return len(args) > 1 && args[1] == server
+	}
+	return program == "reparto-"+server
 }

@@ -42,3 +42,23 @@ func TestHealth_EachState_HasItsExitCode(t *testing.T) {
 		t.Errorf("exit %d, %q of nobody", code, said)
 	}
 }
+
+func TestStartsServer_EachWayToStartABalancer_IsRecognized(t *testing.T) {
+	for line, want := range map[string]bool{
+		"reparto balancer --insecure":         true,
+		"/usr/local/bin/client balancer":      true,
+		"/usr/local/bin/reparto-balancer":     true,
+		"reparto":                             false,
+		"reparto outbox":                      false,
+		"reparto-worker --balancer balancer":  false,
+		"client health --if-process balancer": false,
+		"sh -c reparto-balancer":              false,
+		"":                                    false,
+	} {
+		for _, name := range []string{"balancer", "reparto-balancer"} {
+			if got := startsServer(strings.Split(line, " "), name); got != want {
+				t.Errorf("%q as %s: got %v", line, name, got)
+			}
+		}
+	}
+}

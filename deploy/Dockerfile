@@ -14,11 +14,12 @@ RUN go mod download
 COPY . .
 ARG VERSION=
 ARG COMMIT=
+# The image has two programs. Their other names are hard links, so that each name can be copied out alone.
 RUN CGO_ENABLED=0 go build -trimpath -buildvcs=false \
       -ldflags "-s -w -X reparto/internal/cli.version=${VERSION} -X reparto/internal/cli.commit=${COMMIT}" \
-      -o /out/ ./cmd/adapter ./cmd/amqp ./cmd/balancer ./cmd/client ./cmd/outbox ./cmd/worker && \
-    ln -s client /out/reparto && \
-    for name in adapter amqp balancer outbox worker; do ln -s $name /out/reparto-$name; done && \
+      -o /out/ ./cmd/reparto ./cmd/worker && \
+    for name in adapter amqp balancer client outbox; do ln /out/reparto /out/$name; done && \
+    for name in adapter amqp balancer outbox worker; do ln /out/$name /out/reparto-$name; done && \
     mkdir /data && chown 65532:65532 /data && \
     mkdir /empty && mkdir -m 1777 /empty/tmp
 

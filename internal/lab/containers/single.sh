@@ -3,6 +3,7 @@
 
 check_single() {
   step compose.yaml
+  check_names
   import_prometheus
   import_grafana
   follow start/containers.md COMPOSE_FILE=deploy/compose.yaml >answer </dev/null
@@ -17,6 +18,38 @@ check_single() {
   check_restore 'exec -T balancer reparto store checkpoint' 'import /data/store'
   expect 'a restore keeps the old store' store.old/LOCK ls store.old/LOCK
 }
+
+# check_names checks the names of the image's programs.
+check_names() {
+  local name container
+  expect 'the image has two programs' 2 count_programs
+  for name in adapter amqp balancer outbox worker; do
+    expect "$name has both its names" "$name reparto-$name" names_of "$name" "reparto-$name"
+  done
+  expect 'the command line has both its names' 'client reparto' names_of client reparto
+
+  printf '%s\n' 'FROM debian:stable-slim' 'COPY --from=reparto /usr/local/bin/reparto-balancer /usr/local/bin/' |
+    build own-balancer
+  expect 'one name can be copied out alone' '' eval 'podman run --rm own-balancer reparto-balancer --help | grep -q -- --store'
+
+  # This balancer has neither the local socket nor the port that the image's health check asks.
+  container=$(podman run --detach --env REPARTO_LOCAL_HEALTH=false reparto reparto balancer --grpc 127.0.0.1:9091)
+  expect 'the health check knows "reparto balancer" as a balancer' unhealthy health_of "$container"
+  podman rm --force --time 0 "$container" >/dev/null
+}
+
+count_programs() {
+  stat --format %i "$(podman image mount docker.io/library/reparto)"/usr/local/bin/* | sort -u | wc -l
+  podman image unmount docker.io/library/reparto >/dev/null
+}
+
+# names_of PROGRAM... prints the name with which each program of the image begins its version.
+names_of() {
+  local program
+  for program; do podman run --rm reparto "$program" --version | cut -d ' ' -f 1; done
+}
+
+health_of() { podman healthcheck run "$1" || true; }
 
 scraped() {
   docker compose exec -T prometheus wget -q -O - 'localhost:9090/api/v1/query?query=up' | jq -r '.data.result[].value[1]'

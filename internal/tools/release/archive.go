@@ -24,6 +24,7 @@ type file struct {
 	name string
 	mode os.FileMode
 	data []byte
+	link string // if set, the file is a hard link to the file of this name, and has no data
 }
 
 func (a *archive) add(path, name string, mode os.FileMode) error {
@@ -35,10 +36,19 @@ func (a *archive) add(path, name string, mode os.FileMode) error {
 }
 
 func (a *archive) addBytes(data []byte, name string, mode os.FileMode) {
-	if a.top != "" {
-		name = a.top + "/" + name
+	a.files = append(a.files, file{name: a.inTop(name), mode: mode, data: data})
+}
+
+// addLink adds a hard link, which only tar can write. The name of the original must sort before that of the link.
+func (a *archive) addLink(original, name string, mode os.FileMode) {
+	a.files = append(a.files, file{name: a.inTop(name), mode: mode, link: a.inTop(original)})
+}
+
+func (a *archive) inTop(name string) string {
+	if a.top == "" {
+		return name
 	}
-	a.files = append(a.files, file{name, mode, data})
+	return a.top + "/" + name
 }
 
 func (a *archive) sorted() []file {
@@ -52,6 +62,9 @@ func (a *archive) tar(path string) error {
 		t := tar.NewWriter(z)
 		for _, f := range a.sorted() {
 			h := &tar.Header{Name: f.name, Mode: int64(f.mode), Size: int64(len(f.data)), ModTime: a.date, Typeflag: tar.TypeReg, Format: tar.FormatPAX}
+			if f.link != "" {
+				h.Typeflag, h.Linkname = tar.TypeLink, f.link
+			}
 			if err := t.WriteHeader(h); err != nil {
 				return err
 			}

@@ -61,9 +61,7 @@ func (r *release) compileLocal(ctx context.Context, dir string) (target, error) 
 	}
 	cgo, tags, _ := strings.Cut(printed, " ")
 	here := target{goos: runtime.GOOS, goarch: runtime.GOARCH, dir: dir, cgo: cgo == "true"}
-	commands := slices.DeleteFunc(slices.Clone(programs), func(command string) bool {
-		return !slices.Contains(packaged, installedName(command))
-	})
+	commands := []string{mainCommand, workerCommand, launcherCommand}
 	// Without this tag, cgo makes Pebble compile a zstd in C, which the store never uses. -tags replaces the user's tags.
 	allTags := strings.Join(append(strings.Fields(tags), "pebblegozstd"), ",")
 	return here, r.compileCommands(ctx, here, commands, buildSettings{flags: []string{"-tags", allTags}})

@@ -3,6 +3,7 @@ package main
 import (
 	"debug/buildinfo"
 	"os"
+	"path"
 	"path/filepath"
 	"runtime/debug"
 	"slices"
@@ -30,8 +31,8 @@ func TestCompileLocal_SettingsOfTheUser_AreKept(t *testing.T) {
 	testkit.Long(t)
 	testkit.Program(t, "go")
 	module := fstest.MapFS{"go.mod": {Data: []byte("module reparto\n\ngo 1.26\n")}}
-	for _, command := range programs {
-		module["cmd/"+command+"/main.go"] = &fstest.MapFile{Data: []byte("package main\n\nfunc main() {}\n")}
+	for _, command := range []string{mainCommand, workerCommand, launcherCommand} {
+		module[path.Join(command, "main.go")] = &fstest.MapFile{Data: []byte("package main\n\nfunc main() {}\n")}
 	}
 	t.Chdir(directoryWith(t, module))
 	t.Setenv("GOFLAGS", "-trimpath -tags=mine")
@@ -44,7 +45,7 @@ func TestCompileLocal_SettingsOfTheUser_AreKept(t *testing.T) {
 		if here.cgo != (cgo == "1") {
 			t.Errorf("with CGO_ENABLED=%s, the target is %+v", cgo, here)
 		}
-		for _, program := range []string{"reparto", "reparto-balancer", "reparto-outbox", "reparto-worker"} {
+		for _, program := range []string{"reparto", "reparto-launcher", "reparto-worker"} {
 			info, err := buildinfo.ReadFile(filepath.Join(here.dir, executable(program, here.goos)))
 			if err != nil {
 				t.Fatal(err)
@@ -59,10 +60,8 @@ func TestCompileLocal_SettingsOfTheUser_AreKept(t *testing.T) {
 }
 
 func TestWheel_BuiltWithCgo_PromisesNoCLibrary(t *testing.T) {
-	here := target{goos: "linux", goarch: "amd64", dir: t.TempDir(), cgo: true}
-	for _, program := range packaged {
-		writeScript(t, filepath.Join(here.dir, program), "")
-	}
+	here := smallTarget(t, "linux/amd64")
+	here.cgo = true
 	p := packager{out: t.TempDir(), version: "v1.2.3", date: commitTime}
 	if err := p.writeWheel(here); err != nil {
 		t.Fatal(err)

@@ -30,25 +30,6 @@ import (
 	"reparto/internal/cli"
 )
 
-// programs lists the commands in cmd/ that are installed.
-var programs = []string{"adapter", "amqp", "balancer", "client", "demo", "outbox", "worker"}
-
-// installedName returns the name that a command has in an archive, and after make install.
-func installedName(command string) string {
-	if command == "client" {
-		return "reparto"
-	}
-	return "reparto-" + command
-}
-
-// executable returns the name of a program's file on a system.
-func executable(name, goos string) string {
-	if goos == "windows" {
-		return name + ".exe"
-	}
-	return name
-}
-
 // platforms lists the platforms that have an archive.
 var platforms = []string{"linux/amd64", "linux/arm64", "darwin/amd64", "darwin/arm64", "windows/amd64", "windows/arm64"}
 
@@ -127,7 +108,7 @@ func (r *release) build(ctx context.Context) error {
 	for _, platform := range r.platforms {
 		goos, goarch, _ := strings.Cut(platform, "/")
 		t := target{goos: goos, goarch: goarch, dir: filepath.Join(work, goos+"-"+goarch)}
-		name, err := r.platform(ctx, platform, t.dir)
+		name, err := r.platform(ctx, t)
 		if err != nil {
 			return fmt.Errorf("%s: %w", platform, err)
 		}
@@ -175,10 +156,10 @@ func (r *release) identify(ctx context.Context) error {
 	return nil
 }
 
-// compile builds all programs for a platform into a directory, under their installed names.
-func (r *release) compile(ctx context.Context, goos, goarch, dir string) error {
+// compile builds all programs and the launcher into the target's directory.
+func (r *release) compile(ctx context.Context, t target) error {
 	reproducible := []string{"CGO_ENABLED=0", "GOFLAGS=", "GOAMD64=", "GOARM64="}
-	return r.compileCommands(ctx, target{goos: goos, goarch: goarch, dir: dir}, programs,
+	return r.compileCommands(ctx, t, slices.Concat(programs, []string{launcherCommand}),
 		buildSettings{env: reproducible, flags: []string{"-trimpath"}})
 }
 
@@ -188,69 +169,86 @@ type buildSettings struct {
 	flags []string
 }
 
-// compileCommands builds some commands of cmd/ into the target's directory, under their installed names.
+// compileCommands builds some commands into the target's directory, under their installed names.
 func (r *release) compileCommands(ctx context.Context, t target, commands []string, with buildSettings) error {
 	flags := "-s -w -buildid= -X reparto/internal/cli.version=" + r.version + " -X reparto/internal/cli.commit=" + r.commit
 	args := []string{"build", "-buildvcs=false", "-ldflags", flags, "-o", t.dir + string(filepath.Separator)}
-	args = append(args, with.flags...)
-	for _, p := range commands {
-		args = append(args, "./cmd/"+p)
-	}
+	args = slices.Concat(args, with.flags, commands)
 	_, err := output(ctx, append([]string{"GOOS=" + t.goos, "GOARCH=" + t.goarch}, with.env...), "go", args...)
 	if err != nil {
 		return err
 	}
 	for _, p := range commands {
-		if err := os.Rename(filepath.Join(t.dir, executable(p, t.goos)), filepath.Join(t.dir, executable(installedName(p), t.goos))); err != nil {
+		if err := os.Rename(filepath.Join(t.dir, executable(filepath.Base(p), t.goos)), t.compiled(p)); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// describe runs each program to write its manual pages and completions.
-func (r *release) describe(ctx context.Context, here string) error {
-	if err := r.compile(ctx, runtime.GOOS, runtime.GOARCH, here); err != nil {
-		return err
-	}
-	man, completions := filepath.Join(r.extras, "man"), filepath.Join(r.extras, "completions")
-	if err := errors.Join(os.MkdirAll(man, 0o755), os.MkdirAll(completions, 0o755)); err != nil {
+// describe runs each program and each server to write its manual pages and completions.
+func (r *release) describe(ctx context.Context, dir string) error {
+	here := target{goos: runtime.GOOS, goarch: runtime.GOARCH, dir: dir}
+	if err := r.compile(ctx, here); err != nil {
 		return err
 	}
 	for _, command := range programs {
-		p := installedName(command)
-		program := filepath.Join(here, executable(p, runtime.GOOS))
-		if _, err := output(ctx, []string{"SOURCE_DATE_EPOCH=" + fmt.Sprint(r.date.Unix())}, program, "man", man); err != nil {
+		if err := r.describeOne(ctx, installedName(command), here.compiled(command)); err != nil {
 			return err
 		}
-		for shell, file := range map[string]string{"bash": p, "zsh": "_" + p, "fish": p + ".fish", "powershell": p + ".ps1"} {
-			script, err := output(ctx, nil, program, "completion", shell)
-			if err != nil {
-				return err
-			}
-			dir := filepath.Join(completions, shell)
-			if err := errors.Join(os.MkdirAll(dir, 0o755), os.WriteFile(filepath.Join(dir, file), []byte(script), 0o644)); err != nil {
-				return err
-			}
+	}
+	// The servers come last, since their pages replace the short ones that reparto writes for its commands.
+	for _, server := range servers {
+		if err := r.describeOne(ctx, installedName(server), here.compiled(mainCommand), server); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// describeOne writes the manual pages and completions of one name, which the command line `start` runs.
+func (r *release) describeOne(ctx context.Context, name string, start ...string) error {
+	ask := func(args ...string) (string, error) {
+		env := []string{"SOURCE_DATE_EPOCH=" + fmt.Sprint(r.date.Unix())}
+		return output(ctx, env, start[0], slices.Concat(start[1:], args)...)
+	}
+	man := filepath.Join(r.extras, "man")
+	if err := os.MkdirAll(man, 0o755); err != nil {
+		return err
+	}
+	if _, err := ask("man", man); err != nil {
+		return err
+	}
+	files := map[string]string{"bash": name, "zsh": "_" + name, "fish": name + ".fish", "powershell": name + ".ps1"}
+	for shell, file := range files {
+		script, err := ask("completion", shell)
+		if err != nil {
+			return err
+		}
+		dir := filepath.Join(r.extras, "completions", shell)
+		if err := os.MkdirAll(dir, 0o755); err != nil {
+			return err
+		}
+		if err := os.WriteFile(filepath.Join(dir, file), []byte(script), 0o644); err != nil {
+			return err
 		}
 	}
 	return nil
 }
 
 // platform builds the archive for one platform and returns its file name.
-func (r *release) platform(ctx context.Context, platform, dir string) (string, error) {
-	goos, goarch, _ := strings.Cut(platform, "/")
-	if err := r.compile(ctx, goos, goarch, dir); err != nil {
+func (r *release) platform(ctx context.Context, t target) (string, error) {
+	if err := r.compile(ctx, t); err != nil {
 		return "", err
 	}
-	name := strings.Join([]string{"reparto", r.version, goos, goarch}, "_")
+	name := strings.Join([]string{"reparto", r.version, t.goos, t.goarch}, "_")
 	a := archive{top: name, date: r.date.UTC()}
+	if err := t.addAllPrograms(&a); err != nil {
+		return "", err
+	}
 	for _, p := range programs {
-		file := executable(installedName(p), goos)
-		if err := a.add(filepath.Join(dir, file), file, 0o755); err != nil {
-			return "", err
-		}
-		bill, err := output(ctx, nil, r.biller, "bin", "-json", "-noserial", "-notimestamp", "-version", r.version, filepath.Join(dir, file))
+		bill, err := output(ctx, nil, r.biller,
+			"bin", "-json", "-noserial", "-notimestamp", "-version", r.version, t.compiled(p))
 		if err != nil {
 			return "", err
 		}
@@ -264,7 +262,7 @@ func (r *release) platform(ctx context.Context, platform, dir string) (string, e
 			return "", err
 		}
 	}
-	if goos == "windows" {
+	if t.goos == "windows" {
 		name += ".zip"
 		return name, a.zip(filepath.Join(r.out, name))
 	}

@@ -1,13 +1,13 @@
 package main
 
 import (
-	_ "embed" // for the launcher
+	_ "embed" // for the script
 	"encoding/json"
 	"strings"
 )
 
-//go:embed launcher.sh
-var launcher string
+//go:embed platform.sh
+var platformScript string
 
 // nodeNames has the values of Node's process.platform and process.arch for Go's systems and architectures.
 var nodeNames = map[string]string{
@@ -16,7 +16,7 @@ var nodeNames = map[string]string{
 }
 
 // nodePlatform returns a name such as linux-x64. In each npm package, the target's programs are in a directory of
-// this name, where the launcher and the SDK's startBalancer look for them.
+// this name, where platform.sh and the SDK's startBalancer look for them.
 func (t target) nodePlatform() string {
 	return nodeNames[t.goos] + "-" + nodeNames[t.goarch]
 }
@@ -43,17 +43,17 @@ func (p packager) newManifest(platform string) manifest {
 	}
 }
 
-// writeNPM writes the npm package for one target. Its commands are the programs themselves.
+// writeNPM writes the npm package for one target. Its commands are programs, and need no shell.
 func (p packager) writeNPM(t target) error {
 	a := archive{top: "package", date: p.date}
-	if err := t.addPrograms(&a, t.nodePlatform()); err != nil {
+	if err := t.addPrograms(&a, t.nodePlatform(), packaged); err != nil {
 		return err
 	}
 	m := p.newManifest(t.nodePlatform())
 	m.OS = []string{nodeNames[t.goos]}
 	m.CPU = []string{nodeNames[t.goarch]}
-	for _, program := range packaged {
-		m.Bin[program] = t.nodePlatform() + "/" + executable(program, t.goos)
+	for _, command := range packaged {
+		m.Bin[installedName(command)] = t.nodePlatform() + "/" + t.fileName(command)
 	}
 	return p.saveNPM(&a, m)
 }
@@ -62,16 +62,17 @@ func (p packager) writeNPM(t target) error {
 func (p packager) writeNPMForAll(targets []target) error {
 	a := archive{top: "package", date: p.date}
 	for _, t := range targets {
-		if err := t.addPrograms(&a, t.nodePlatform()); err != nil {
+		if err := t.addPrograms(&a, t.nodePlatform(), packaged); err != nil {
 			return err
 		}
 	}
 	m := p.newManifest("all")
-	for _, program := range packaged {
-		a.addBytes([]byte(launcher), "bin/"+program, 0o755) // for scripts that name this path
+	for _, command := range packaged {
+		program := installedName(command)
+		a.addBytes([]byte(platformScript), "bin/"+program, 0o755) // for scripts that name this path
 		// Yarn 4 gives a script to Node, unless its name ends with .bin or .exe.
 		m.Bin[program] = "bin/" + program + ".bin"
-		a.addBytes([]byte(launcher), m.Bin[program], 0o755)
+		a.addBytes([]byte(platformScript), m.Bin[program], 0o755)
 	}
 	return p.saveNPM(&a, m)
 }

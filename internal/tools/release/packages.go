@@ -11,29 +11,11 @@ import (
 	"reparto/internal/cli"
 )
 
-// packaged lists the programs that are in the wheels and the npm packages.
-var packaged = []string{"reparto", "reparto-balancer", "reparto-outbox", "reparto-worker"}
+// packaged lists the commands and the servers that have a name in the wheels and the npm packages.
+var packaged = []string{mainCommand, workerCommand, "balancer", "outbox"}
 
 const packageSummary = "The programs of the Reparto task balancer: " +
 	"reparto, reparto-balancer, reparto-outbox and reparto-worker"
-
-// target is a platform whose programs are compiled.
-type target struct {
-	goos, goarch string
-	dir          string // has the programs, under their installed names
-	cgo          bool   // the programs may need the C library of the machine that has built them
-}
-
-// addPrograms adds the packaged programs to a directory of an archive.
-func (t target) addPrograms(a *archive, dir string) error {
-	for _, program := range packaged {
-		name := executable(program, t.goos)
-		if err := a.add(filepath.Join(t.dir, name), dir+"/"+name, 0o755); err != nil {
-			return err
-		}
-	}
-	return nil
-}
 
 // packager writes the programs as packages for pip and npm. No package has a dependency or an installation script.
 type packager struct {

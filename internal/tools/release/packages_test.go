@@ -22,19 +22,28 @@ func writeScript(t *testing.T, path, body string) {
 	}
 }
 
-// smallRelease returns a directory with the packages of v1.2.3 for all platforms. Each program is a script that
-// prints its platform, name, process ID and first argument, and exits with 3.
+// packagedNames lists the commands of the wheels and the npm packages.
+var packagedNames = []string{"reparto", "reparto-balancer", "reparto-outbox", "reparto-worker"}
+
+// smallTarget returns a target whose compiled commands are scripts. Each prints its platform, the name of its file,
+// its process ID and its first argument, and exits with 3.
+func smallTarget(t *testing.T, platform string) target {
+	t.Helper()
+	goos, goarch, _ := strings.Cut(platform, "/")
+	small := target{goos: goos, goarch: goarch, dir: t.TempDir()}
+	for _, command := range []string{mainCommand, workerCommand, demoCommand, launcherCommand} {
+		const body = `echo "%s $(basename "$(readlink -f "$0")" .exe) $$ $1"; exit 3 # %s`
+		writeScript(t, small.compiled(command), fmt.Sprintf(body, platform, command))
+	}
+	return small
+}
+
+// smallRelease returns a directory with the packages of v1.2.3 for the small targets of all platforms.
 func smallRelease(t *testing.T) string {
 	t.Helper()
 	var targets []target
 	for _, platform := range platforms {
-		goos, goarch, _ := strings.Cut(platform, "/")
-		dir := t.TempDir()
-		for _, program := range packaged {
-			body := fmt.Sprintf(`echo "%s %s $$ $1"; exit 3`, platform, program)
-			writeScript(t, filepath.Join(dir, executable(program, goos)), body)
-		}
-		targets = append(targets, target{goos: goos, goarch: goarch, dir: dir})
+		targets = append(targets, smallTarget(t, platform))
 	}
 	p := packager{out: t.TempDir(), version: "v1.2.3", date: commitTime}
 	if err := p.write(targets); err != nil {
@@ -54,7 +63,7 @@ func run(t *testing.T, name string, args ...string) {
 // started, so that signals reach it.
 func checkPrograms(t *testing.T, platform string, pathOf func(program string) string) {
 	t.Helper()
-	for _, program := range packaged {
+	for _, program := range packagedNames {
 		cmd := exec.CommandContext(t.Context(), pathOf(program), "two  words")
 		out, err := cmd.CombinedOutput()
 		if cmd.ProcessState.ExitCode() != 3 {
@@ -101,14 +110,14 @@ func TestPackages_WrittenTwice_HaveTheSameBytes(t *testing.T) {
 	}
 }
 
-func TestLauncher_EachSystem_BecomesItsProgram(t *testing.T) {
+func TestPlatformScript_EachSystem_BecomesItsProgram(t *testing.T) {
 	testkit.Unix(t, "sh")
 	dir := filepath.Join(t.TempDir(), "my project")
 	if err := os.Mkdir(dir, 0o750); err != nil {
 		t.Fatal(err)
 	}
 	run(t, "tar", "-xzf", filepath.Join(smallRelease(t), "reparto-bin-all-1.2.3.tgz"), "-C", dir)
-	for _, program := range packaged {
+	for _, program := range packagedNames {
 		run(t, "ln", "-s", "package/bin/"+program+".bin", filepath.Join(dir, program))
 	}
 	writeScript(t, filepath.Join(dir, "uname"), `[ "$1" = -s ] && echo "${UNAME% *}" || echo "${UNAME#* }"`)

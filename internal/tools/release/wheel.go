@@ -25,7 +25,7 @@ var cgoWheelTags = map[string][]string{
 }
 
 // writeWheel writes the wheel reparto-bin for a target. The programs are the wheel's scripts, so pip copies them
-// beside the interpreter, and they run without a launcher.
+// beside the interpreter, and they run without Python.
 func (p packager) writeWheel(t target) error {
 	version := p.packageVersion(".dev")
 	name := "reparto_bin-" + version
@@ -36,7 +36,7 @@ func (p packager) writeWheel(t target) error {
 	}
 
 	a := archive{date: p.date}
-	if err := t.addPrograms(&a, name+".data/scripts"); err != nil {
+	if err := t.addPrograms(&a, name+".data/scripts", packaged); err != nil {
 		return err
 	}
 	const metadata = "Metadata-Version: 2.1\nName: reparto-bin\nVersion: %s\nSummary: %s\n"

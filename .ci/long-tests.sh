@@ -8,9 +8,10 @@ long_before_release=(./internal/lab/{proxies,recipes})
 # A landing still runs those whose names begin with this: gRPC's interop cases and etcd, behind each proxy.
 long_at_landing=TestRelay_
 
-# These packages run alone. Linux may give each process of PostgreSQL as much
-# processor time as all tests together (autogroup), so the kill matrix starves whatever runs beside it.
-exclusive=e2e
+# These packages run alone. Linux may give each process of PostgreSQL as much processor time as all tests together
+# (autogroup). So the kill matrix starves whatever runs beside it, and the interpreters of compat starve beside the
+# tests of that store.
+exclusive='e2e compat'
 
 # marked CALLS PATHSPEC... prints a package and a test on each line, for the tests that call one of the
 # functions of testkit that the pattern CALLS matches.
@@ -40,7 +41,7 @@ run_tests() {
   local package failed=0
   awk '{ tests[$1] = tests[$1] "|" $2 }
     END { for (package in tests) print package, substr(tests[package], 2) }' | sort |
-    begin_with internal/{lab/compat,lab/proxies,border/amqp,store/postgres,server,lab/memory} >"$tmp/packages"
+    begin_with internal/{lab/proxies,border/amqp,store/postgres,server,lab/memory} >"$tmp/packages"
   [ -s "$tmp/packages" ] || die 'no test is marked'
   for package in $exclusive; do
     sed -n "\#/$package #p" "$tmp/packages" | run_packages -parallel 6 "$@" || failed=1

@@ -31,7 +31,7 @@ func public(method string) bool { return strings.HasPrefix(method, "/grpc.health
 // ends.
 func (s *Services) Admit(ctx context.Context, method string, credentials auth.Credentials, stream bool) (context.Context, *admission.Caller, error) {
 	ctx, caller, err := s.admission.Admit(ctx, admission.Request{
-		Credentials: credentials, Remote: remote(ctx), Right: rightTo[method], Public: public(method),
+		Credentials: credentials, Remote: remote(ctx), Right: rightTo()[method], Public: public(method),
 		// These only replace unary calls, so they must not displace other streams.
 		Stream:  stream && method != pb.TaskService_EnqueueStream_FullMethodName && method != pb.TaskService_StreamCall_FullMethodName,
 		Lasting: stream || lasting[method],

@@ -2,6 +2,7 @@ package api
 
 import (
 	"iter"
+	"sync"
 
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
@@ -27,8 +28,8 @@ var rightNamed = map[string]admission.Right{
 }
 
 // rightTo maps each method to the right that it requires. Methods not listed require the
-// right to administer.
-var rightTo = func() map[string]admission.Right {
+// right to administer. Reading the descriptors takes a millisecond, which the command line must not pay.
+var rightTo = sync.OnceValue(func() map[string]admission.Right {
 	rights := map[string]admission.Right{
 		AnyMethod: admission.Submit,
 
@@ -39,7 +40,7 @@ var rightTo = func() map[string]admission.Right {
 		rights[method] = rightNamed[right]
 	}
 	return rights
-}()
+})
 
 // declaredRights yields the full name of each method of the contract, and the right that
 // the method declares, or "".

@@ -1,9 +1,11 @@
 package cli
 
 import (
+	"maps"
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -35,14 +37,9 @@ func useInstalledName(root *cobra.Command, program string) {
 		return
 	}
 	old := root.Name()
-	rename := func(text *string) {
-		*text = renameCommand(*text, old, name)
-		for other, installed := range installedNames {
-			if other != old {
-				*text = renameCommand(*text, other, installed)
-			}
-		}
-	}
+	names := maps.Clone(installedNames)
+	names[old] = name
+	rename := commandRenamer(names)
 	root.Use = name + strings.TrimPrefix(root.Use, old)
 	everyCommand(root, func(c *cobra.Command) {
 		rename(&c.Short)
@@ -52,20 +49,42 @@ func useInstalledName(root *cobra.Command, program string) {
 	})
 }
 
-// renameCommand replaces the name of a command where a text shows a command line: at the
+// commandRenamer returns a function that gives commands their new names where a text shows a command line: at the
 // beginning of an indented line, or after a variable, a pipe, $( or a quote. A URL such as
 // amqp://localhost is no command line.
-func renameCommand(text, old, name string) string {
-	if !strings.Contains(text, old) { // most texts; each start would compile thousands of expressions
-		return text
-	}
-	called := regexp.MustCompile(`(?m)(^ +(?:[A-Z_]+=\S+ )?|\| |\$\(|['"])` + regexp.QuoteMeta(old) + `(\W|$)`)
-	return called.ReplaceAllStringFunc(text, func(call string) string {
+func commandRenamer(names map[string]string) func(text *string) {
+	old := strings.Join(slices.Collect(maps.Keys(names)), "|")
+	called := regexp.MustCompile(`(^ +(?:[A-Z_]+=\S+ )?|\| |\$\(|['"])(` + old + `)(\W|$)`)
+	rename := func(call string) string {
 		if strings.HasSuffix(call, ":") {
 			return call
 		}
-		return called.ReplaceAllString(call, "${1}"+name+"${2}")
-	})
+		parts := called.FindStringSubmatch(call)
+		return parts[1] + names[parts[2]] + parts[3]
+	}
+	return func(text *string) {
+		var renamed strings.Builder
+		for line := range strings.Lines(*text) {
+			if mayShowCommand(line, names) {
+				line = called.ReplaceAllStringFunc(line, rename)
+			}
+			renamed.WriteString(line)
+		}
+		*text = renamed.String()
+	}
+}
+
+// mayShowCommand spares most lines the regular expression, which would take a fifth of the time of a command's start.
+func mayShowCommand(line string, names map[string]string) bool {
+	if line[0] != ' ' && !strings.ContainsAny(line, `|$'"`) {
+		return false
+	}
+	for name := range names {
+		if strings.Contains(line, name) {
+			return true
+		}
+	}
+	return false
 }
 
 // advice finds commands that errors of other packages recommend, such as "client store

@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"google.golang.org/protobuf/encoding/protojson"
+	"google.golang.org/protobuf/proto"
 
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/test/testkit"
@@ -55,7 +56,7 @@ func TestFixture_OneOfEachFormat_HasItsTasks(t *testing.T) {
 				"--store", "file:"+filepath.Join(dir, "store"), "--blobs", "file:"+filepath.Join(dir, "blobs"))
 			tasks := pb.NewTaskServiceClient(testkit.Dial(t, address))
 			for _, was := range reported(t, dir) {
-				request := &pb.GetTaskRequest{TaskId: was.GetTaskId(), View: pb.TaskView_TASK_VIEW_FULL}
+				request := &pb.GetTaskRequest{TaskId: was.GetTaskId(), View: pb.TaskView_TASK_VIEW_FULL, Blobs: true}
 				answer, err := tasks.GetTask(t.Context(), request)
 				if err != nil || !same(answer.GetTask(), was) {
 					t.Fatalf("error %v\n is  {%.600v}\n was {%.600v}", err, answer.GetTask(), was)
@@ -65,9 +66,13 @@ func TestFixture_OneOfEachFormat_HasItsTasks(t *testing.T) {
 	}
 }
 
+// same leaves out the state of a task that has not finished, since a delay may have passed.
 func same(a, b *pb.Task) bool {
-	return a.GetFunction() == b.GetFunction() && a.GetState() == b.GetState() &&
-		slices.Equal(a.GetPayload(), b.GetPayload()) && slices.Equal(a.GetResult(), b.GetResult())
+	sameOutcome := proto.Equal(a.GetFinishTime(), b.GetFinishTime()) && slices.Equal(a.GetResult(), b.GetResult())
+	if b.GetFinishTime() != nil {
+		sameOutcome = sameOutcome && a.GetState() == b.GetState()
+	}
+	return sameOutcome && a.GetFunction() == b.GetFunction() && slices.Equal(a.GetPayload(), b.GetPayload())
 }
 
 func unpack(t *testing.T, path string) string {

@@ -75,7 +75,7 @@ func TestReparto_WordOfAServerElsewhere_StartsNoServer(t *testing.T) {
 	}{
 		{[]string{"--help"}, "Commands to run servers:\n  adapter ", 0},
 		{[]string{"__complete", "balancer"}, "balancer\tAssign tasks", 0},
-		{[]string{"submit", "balancer", "--help"}, "reparto submit ", 0},
+		{[]string{"submit", "balancer", "--help"}, "reparto submit: ", 2},
 		{[]string{"--log-level=debug", "balancer"}, `flags must follow the word "balancer"`, 2},
 	} {
 		got, code := runAs(t, append([]string{"reparto"}, c.line...)...)

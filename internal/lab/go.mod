@@ -168,3 +168,7 @@ require (
 replace reparto => ../..
 
 replace github.com/cockroachdb/swiss => ../store/file/swiss
+
+// A library of Pebble requires this version, which has copies of packages that gRPC takes from smaller modules. A
+// workspace finds both, and refuses those imports as ambiguous.
+exclude google.golang.org/genproto v0.0.0-20230410155749-daa745c078e1

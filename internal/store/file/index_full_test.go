@@ -30,7 +30,8 @@ func TestOpen_Format5OnAFullDisk_ServesAndIsIndexedOnceThereIsRoom(t *testing.T)
 
 			setFree(disk, 2<<20)
 			storetest.Write(t, s, task.Change{Forget: all[0].ID})
-			if _, _, err := s.List(t.Context(), task.Query{Order: task.ByEnqueued}); !errors.Is(err, task.ErrUnindexed) {
+			_, _, err := s.List(t.Context(), task.Query{Order: task.ByEnqueued})
+			if !errors.Is(err, task.ErrUnindexed) {
 				t.Errorf("an order by time, without room for its index: %v", err)
 			}
 

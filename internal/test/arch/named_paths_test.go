@@ -103,7 +103,7 @@ var (
 	codeSpan  = regexp.MustCompile("`[^`]+`")
 	codeWord  = regexp.MustCompile("[^\\s`'\"()\\[\\]=;|]+")
 	pathChars = regexp.MustCompile(`^[\w./*{][\w./*{},-]*$`)
-	extension = regexp.MustCompile(`[\w*]\.(go|mod|py|ts|mjs|js|sh|sed|proto|binpb|sql|html|css|md|txt|json|ya?ml|toml)$`)
+	extension = regexp.MustCompile(`[\w*]\.(go|mod|py|ts|mjs|js|sh|sed|proto|binpb|sql|html|md|txt|json|ya?ml|toml)$`)
 	braces    = regexp.MustCompile(`^(.*?)\{([^{}]*)\}(.*)$`)
 )
 

@@ -59,7 +59,7 @@ func TestNamedPaths_Missing_AreReported(t *testing.T) {
 			"`../core/a.go`, `task.ID`, `/tmp/x`, `net/http`, `drain/*`, and/or prose.go\n" +
 			"`internal/core/gone.go`, `gone_test.go`, `ore/a.go`, `foreign.ts`\n" +
 			"`core/{a,b}.go`, `core/*.py`, `drain/gone`\n",
-		"docs/internals/decisions/1.md": "```\n" +
+		"docs/internals/decisions/README.md": "```\n" +
 			"go test ./... ./internal/core/... && go test -C internal/lab ./e2e\n" +
 			"go test ./e2e --out=core/gone.txt\n" +
 			"go test -C internal/lab ./internal/core\n" +
@@ -75,10 +75,10 @@ func TestNamedPaths_Missing_AreReported(t *testing.T) {
 		"CONTRIBUTING.md:4: core/b.go",
 		"CONTRIBUTING.md:4: core/*.py",
 		"CONTRIBUTING.md:4: drain/gone",
-		"docs/internals/decisions/1.md:3: ./e2e",
-		"docs/internals/decisions/1.md:3: core/gone.txt",
-		"docs/internals/decisions/1.md:4: ./internal/lab/internal/core",
-		"docs/internals/decisions/1.md:6: lab/gone",
+		"docs/internals/decisions/README.md:3: ./e2e",
+		"docs/internals/decisions/README.md:3: core/gone.txt",
+		"docs/internals/decisions/README.md:4: ./internal/lab/internal/core",
+		"docs/internals/decisions/README.md:6: lab/gone",
 	}
 	for i := range want {
 		want[i] += noSuchPath

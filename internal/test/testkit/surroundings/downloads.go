@@ -20,8 +20,9 @@ func downloadModules() {
 	}
 	for ; dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
 		if _, err := os.Stat(filepath.Join(dir, "go.mod")); err == nil {
-			// Most tests need no further module, and a build that lacks one reports it.
-			_ = exec.CommandContext(context.Background(), "go", "-C", dir, "mod", "download").Run()
+			download := exec.CommandContext(context.Background(), "go", "-C", dir, "mod", "download")
+			download.Env = append(os.Environ(), "GOWORK=off") // a workspace would also fetch all that nothing imports
+			_ = download.Run()                                // most tests need no further module, and a build reports one
 		}
 	}
 }

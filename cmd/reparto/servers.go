@@ -1,12 +1,11 @@
 package main
 
 import (
-	"path/filepath"
 	"slices"
-	"strings"
 
 	"github.com/spf13/cobra"
 
+	"reparto/internal/cli"
 	"reparto/internal/program/adapter"
 	"reparto/internal/program/amqp"
 	"reparto/internal/program/balancer"
@@ -27,13 +26,13 @@ var servers = []server{
 	{"outbox", outbox.Summary, outbox.Main},
 }
 
-const installedPrefix = "reparto-"
-
 // choose returns the server that a process's arguments name, and the arguments with which it would have been started
 // under its own name. The server is nil if the arguments are for the command line.
 func choose(args []string) (*server, []string) {
-	if s := byFileName(args[0]); s != nil {
-		return s, args
+	for i, s := range servers {
+		if cli.IsFileOf(s.name, args[0]) {
+			return &servers[i], args
+		}
 	}
 	words := args[1:]
 	var before, after []string
@@ -45,23 +44,10 @@ func choose(args []string) (*server, []string) {
 	}
 	for i, s := range servers {
 		if len(words) > 0 && words[0] == s.name {
-			return &servers[i], slices.Concat([]string{installedPrefix + s.name}, before, words[1:], after)
+			return &servers[i], slices.Concat([]string{"reparto-" + s.name}, before, words[1:], after)
 		}
 	}
 	return nil, args
-}
-
-// byFileName returns the server that a file is named after, or nil. The image has names such as "balancer", and a
-// user may keep a copy such as "reparto-balancer-0.13".
-func byFileName(path string) *server {
-	name := strings.ToLower(filepath.Base(path)) // Windows passes the name as it was typed
-	name = strings.TrimSuffix(name, ".exe")
-	for i, s := range servers {
-		if name == s.name || strings.HasPrefix(name, installedPrefix+s.name) {
-			return &servers[i]
-		}
-	}
-	return nil
 }
 
 func isCompletion(word string) bool {

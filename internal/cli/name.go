@@ -24,6 +24,14 @@ func isInstalled(program string) (name string, is bool) {
 	return name, name == "reparto" || strings.HasPrefix(name, "reparto-")
 }
 
+// IsFileOf reports whether the program reparto runs a server, such as "balancer", if its file has this path. The image
+// has the plain names, and a user may keep a copy such as reparto-balancer-0.13.
+func IsFileOf(server, path string) bool {
+	name := strings.ToLower(filepath.Base(path)) // Windows passes the name as it was typed
+	name = strings.TrimSuffix(name, ".exe")
+	return name == server || strings.HasPrefix(name, "reparto-"+server)
+}
+
 // NameAsInstalled gives a command and its texts the names that the manual uses.
 func NameAsInstalled(root *cobra.Command) { useInstalledName(root, installedNames[root.Name()]) }
 

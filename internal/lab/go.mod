@@ -10,6 +10,7 @@ tool (
 	reparto/internal/lab/tools/exact
 	reparto/internal/lab/tools/module
 	reparto/internal/lab/tools/plant
+	reparto/internal/lab/tools/reasongen
 	reparto/internal/lab/tools/repeat
 	reparto/internal/lab/tools/wiregen
 )

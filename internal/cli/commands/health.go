@@ -92,9 +92,10 @@ func mayRun(name string) bool {
 // "balancer" or "reparto-balancer". The name of the process does not tell, since all servers are in the program reparto.
 func startsServer(args []string, name string) bool {
 	server := strings.TrimPrefix(name, "reparto-")
-	program := filepath.Base(args[0])
-	if program == "reparto" || program == "client" {
-		return len(args) > 1 && args[1] == server
+	if cli.IsFileOf(server, args[0]) {
+		return true
 	}
-	return program == "reparto-"+server
+	program := filepath.Base(args[0])
+	ours := strings.HasPrefix(program, "reparto") || program == "client" // not "ping balancer"
+	return ours && len(args) > 1 && args[1] == server
 }

@@ -1,7 +1,9 @@
 package programs
 
 import (
+	"os"
 	"os/exec"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -66,6 +68,27 @@ func TestReparto_FileName_ChoosesTheProgram(t *testing.T) {
 	}
 }
 
+func TestReparto_UnderANameOfTheUser_AdvisesCommandsThatExist(t *testing.T) {
+	t.Parallel()
+	for name, want := range map[string]string{"lb": "reparto", "client": "client"} {
+		if got, _ := runAs(t, name, "--nonsense"); !strings.Contains(got, "(see '"+want+" --help')") {
+			t.Errorf("%s says: %s", name, got)
+		}
+	}
+}
+
+func TestReparto_ManualPages_LeaveThoseOfTheServersAlone(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	runAs(t, "reparto", "man", dir)
+	for command, want := range map[string]bool{"submit": true, "balancer": false, "worker": false} {
+		page := "reparto-" + command + ".1"
+		if _, err := os.Stat(filepath.Join(dir, page)); (err == nil) != want {
+			t.Errorf("%s: %v, want it written: %v", page, err, want)
+		}
+	}
+}
+
 func TestReparto_WordOfAServerElsewhere_StartsNoServer(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
@@ -73,10 +96,11 @@ func TestReparto_WordOfAServerElsewhere_StartsNoServer(t *testing.T) {
 		has  string
 		code int
 	}{
-		{[]string{"--help"}, "Commands to run servers:\n  adapter ", 0},
+		{[]string{"--help"}, "Commands to run servers (the worker is reparto-worker):\n  adapter ", 0},
 		{[]string{"__complete", "balancer"}, "balancer\tAssign tasks", 0},
 		{[]string{"submit", "balancer", "--help"}, "reparto submit: ", 2},
-		{[]string{"--log-level=debug", "balancer"}, `flags must follow the word "balancer"`, 2},
+		{[]string{"--log-level=debug", "balancer"}, "reparto: put balancer first", 2},
+		{[]string{"worker", "--id", "one"}, "run reparto-worker", 2},
 	} {
 		got, code := runAs(t, append([]string{"reparto"}, c.line...)...)
 		if !strings.Contains(got, c.has) || code != c.code {

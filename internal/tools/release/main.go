@@ -197,7 +197,6 @@ func (r *release) describe(ctx context.Context, dir string) error {
 			return err
 		}
 	}
-	// The servers come last, since their pages replace the short ones that reparto writes for its commands.
 	for _, server := range servers {
 		if err := r.describeOne(ctx, installedName(server), here.compiled(mainCommand), server); err != nil {
 			return err

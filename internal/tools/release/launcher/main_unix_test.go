@@ -4,6 +4,7 @@ package main
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -73,6 +74,18 @@ func TestLauncher_DirectlyOrByALink_BecomesTheProgram(t *testing.T) {
 		if code := cmd.ProcessState.ExitCode(); code != 3 || said != want {
 			t.Errorf("%s: exit code %d, %q, want 3, %q", path, code, said, want)
 		}
+	}
+}
+
+// The name chooses the server, and a user's link may have any name.
+func TestLauncher_ByALinkOfAnotherName_PassesItsOwnName(t *testing.T) {
+	launcher, link := install(t, "reparto-balancer"), filepath.Join(t.TempDir(), "queue")
+	program := filepath.Join(filepath.Dir(launcher), "reparto")
+	if err := errors.Join(os.Symlink("/bin/sh", program), os.Symlink(launcher, link)); err != nil {
+		t.Fatal(err)
+	}
+	if _, name := start(t, link, "-c", `echo "$0"`); filepath.Base(name) != "reparto-balancer" {
+		t.Errorf("the program has the name %q", name)
 	}
 }
 

@@ -83,6 +83,9 @@ func TestVariables_AllCommands_HaveOneTypeEach(t *testing.T) {
 	type use struct{ flag, kind string }
 	first := map[string]use{}
 	for _, c := range commands {
+		if strings.HasPrefix(c.name, "reparto") {
+			continue // it has the commands of the other programs once more
+		}
 		for _, f := range c.flags {
 			names := f.variables()
 			if len(names) == 0 {

@@ -85,6 +85,7 @@ func TestDeadPool_WorkerDiesWhileTheBalancerIsDown_FirstRefusalIsAProblemThatNam
 		leave()
 
 		b = start()
+		time.Sleep(time.Millisecond) // it reads the roster while it already serves
 		b.beRefused(1)
 
 		if said := b.wantListed(problem.Unserved)[0].GetProblem(); strings.Contains(said, "earlier") {

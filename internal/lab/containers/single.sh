@@ -30,11 +30,11 @@ check_names() {
 
   printf '%s\n' 'FROM debian:stable-slim' 'COPY --from=reparto /usr/local/bin/reparto-balancer /usr/local/bin/' |
     build own-balancer
-  expect 'one name can be copied out alone' '' eval 'podman run --rm own-balancer reparto-balancer --help | grep -q -- --store'
+  expect 'one name can be copied out alone' '' eval 'podman run --rm own-balancer reparto-balancer --help | grep -- --store >/dev/null'
 
-  # This balancer has neither the local socket nor the port that the image's health check asks.
-  container=$(podman run --detach --env REPARTO_LOCAL_HEALTH=false reparto reparto balancer --grpc 127.0.0.1:9091)
-  expect 'the health check knows "reparto balancer" as a balancer' unhealthy health_of "$container"
+  container=$(podman run --detach reparto reparto balancer)
+  expect 'the health check knows "reparto balancer" as a balancer' SERVING \
+    podman exec "$container" client health --connect-timeout 1m --if-process balancer
   podman rm --force --time 0 "$container" >/dev/null
 }
 
@@ -48,8 +48,6 @@ names_of() {
   local program
   for program; do podman run --rm reparto "$program" --version | cut -d ' ' -f 1; done
 }
-
-health_of() { podman healthcheck run "$1" || true; }
 
 scraped() {
   docker compose exec -T prometheus wget -q -O - 'localhost:9090/api/v1/query?query=up' | jq -r '.data.result[].value[1]'

@@ -28,7 +28,8 @@ reparto.v1.TaskService/Enqueue, its store fails), 3 no connection.`,
 	}
 	c.addFlags(cmd.Flags())
 	cmd.Flags().StringVar(&service, "service", "", "check one service, such as reparto.v1.TaskService")
-	cmd.Flags().StringVar(&process, "if-process", "", "on Linux: succeed without a check unless a process or a running server has this `NAME`, for an image that also runs workers")
+	cmd.Flags().StringVar(&process, "if-process", "", "on Linux: succeed without a check unless a process or "+
+		"a running server has this `NAME`, for an image that also runs workers")
 	local := cmd.Flags().Bool("local", false, "if a balancer with --local-health runs in this container, ask that one, without TLS or a token")
 	cli.NoVariable(cmd.Flags(), "local")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {

@@ -140,7 +140,7 @@ func passInterop(t *testing.T, conn *grpc.ClientConn) {
 func timeOutOnSleepingServer(ctx context.Context, stub testpb.TestServiceClient, o ...grpc.CallOption) {
 	defer func() {
 		failure := recover()
-		byProxy := strings.Contains(fmt.Sprint(failure), "unexpected HTTP status code received from server: 50")
+		byProxy := strings.Contains(fmt.Sprint(failure), "unexpected HTTP status code received from server: 502")
 		if failure != nil && !byProxy {
 			panic(failure)
 		}

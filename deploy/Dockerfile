@@ -38,7 +38,7 @@ EXPOSE 9090 8888 8889 8080
 ENV REPARTO_LOCAL_HEALTH=true
 # A container with another program, such as a worker, is healthy for as long as that runs.
 HEALTHCHECK --interval=10s --timeout=5s --start-period=5s CMD ["client", "health", "--local", "--balancer", "localhost:9090", "--if-process", "balancer"]
-# The balancer starts only with TLS and a login, or with REPARTO_INSECURE=true: see docs/start/containers.md.
+# The balancer starts only with TLS and a login, or with REPARTO_INSECURE=true: see docs/start/installing.md.
 # REPARTO_STORE, or "store:" in the file of REPARTO_CONFIG, replaces the store in /data.
 # In a worker's pod of the Helm chart, exactly this command starts a worker: see internal/program/balancer/image.go.
 CMD ["balancer", "--grpc", "0.0.0.0:9090", "--http", "0.0.0.0:8080", "--default-store", "file:/data/store", "--legacy-clients", "", "--legacy-workers", ""]

@@ -1,7 +1,7 @@
 # Adds TLS to compose-shared.yaml, for everything that clients and workers connect to: the proxy,
 # the balancers and S3. PostgreSQL and RabbitMQ stay unencrypted, on the private network.
 # It adds no login: before you publish the ports to other machines, give the balancers --auth.
-# docs/start/containers.md says how to create the certificate, and has the command.
+# docs/start/installing.md says how to create the certificate, and has the command.
 
 x-certificate: &certificate
   # ca.pem, balancer.pem and balancer.key, which the group 65532 must be able to read

@@ -21,7 +21,7 @@ const (
 	// breakingID is the worker that playTurns breaks and repairs.
 	breakingID = "worker-2"
 
-	// These numbers are the balancer's rule, as docs/reference/balancing.md gives it. The demo checks them.
+	// These numbers are the balancer's rule, as docs/guides/balancing.md gives it. The demo checks them.
 	errorsUntilFailing = 5
 	roundsPerProbe     = 10
 )

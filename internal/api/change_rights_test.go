@@ -59,7 +59,7 @@ var methodsByAction = map[string][]string{
 
 // documentedRights returns the cells of the table by row and action. It fails unless the cases match the table.
 func documentedRights(t *testing.T) map[string]map[string]string {
-	page, err := os.ReadFile("../../docs/reference/rights.md")
+	page, err := os.ReadFile("../../docs/operate/auth.md")
 	if err != nil {
 		t.Fatal(err)
 	}

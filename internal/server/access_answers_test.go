@@ -56,7 +56,7 @@ func TestAnswers_OfAnotherSession_CountOnlyFromSamePrincipal(t *testing.T) {
 			}
 			table.WriteString("\n")
 		}
-		inDocument(t, rightsPage, "answers-access", table.String())
+		inDocument(t, accessTables, "answers-access", table.String())
 	})
 }
 

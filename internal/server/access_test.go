@@ -533,7 +533,7 @@ func (w *town) register(ctx context.Context, function string) error {
 const textBoth = `  - {name: text, submit: ["*"], work: ["*"]}` + "\n"
 
 // TestAccess_EachCall_MatchesDocumentation makes each call as each kind of caller and compares the results with
-// the table in testdata/access.txt. If that changes, check the table of rights in docs/reference/rights.md.
+// the table in testdata/access.txt. If that changes, check the table of rights in docs/operate/auth.md.
 func TestAccess_EachCall_MatchesDocumentation(t *testing.T) {
 	w := newTown(t, textBoth)
 	w.steady()
@@ -569,7 +569,7 @@ func TestAccess_EachCall_MatchesDocumentation(t *testing.T) {
 		}
 		table.add(r.name, answers)
 	}
-	inDocument(t, "testdata/access.txt", "access", table.String())
+	inDocument(t, accessTables, "access", table.String())
 }
 
 // steady starts a worker that serves sum until the test ends.

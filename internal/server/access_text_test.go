@@ -34,7 +34,7 @@ func TestTextPorts_EachRight_IsEnforced(t *testing.T) {
 		}
 		fmt.Fprintf(&table, "| %s | %s | %s |\n", c.is, client, worker)
 	}
-	inDocument(t, rightsPage, "text-access", table.String())
+	inDocument(t, accessTables, "text-access", table.String())
 }
 
 // textClient sends a task and returns the response.

@@ -9,7 +9,8 @@ import (
 
 var rewrite = flag.Bool("rewrite", false, "write the tables of access into their files")
 
-const rightsPage = "../../docs/reference/rights.md"
+// accessTables has the answers that the tests of access expect. docs/operate/auth.md describes them.
+const accessTables = "testdata/access.txt"
 
 // inDocument compares a table with the one between its marks in a file, or writes it there.
 func inDocument(t *testing.T, file, mark, table string) {

@@ -111,7 +111,7 @@ func (w *town) change(edit func(string) string) {
 const both = `  - {name: both, tokens: [HASH], submit: ["**"], work: ["**"]}` + "\n"
 
 // TestAccess_RightsChange_EndsOpenCallsAsDocumented compares which open calls end after a change of
-// rights with the table of open requests in docs/reference/rights.md.
+// rights with the table of open requests in testdata/access.txt.
 func TestAccess_RightsChange_EndsOpenCallsAsDocumented(t *testing.T) {
 	simulate(t, func(t *testing.T, at *site) {
 		var table strings.Builder
@@ -171,7 +171,7 @@ func TestAccess_RightsChange_EndsOpenCallsAsDocumented(t *testing.T) {
 		for _, name := range names {
 			fmt.Fprintf(&table, "| `%s` | %s |\n", name, strings.Join(results[name], " | "))
 		}
-		inDocument(t, rightsPage, "open-access", table.String())
+		inDocument(t, accessTables, "open-access", table.String())
 	})
 }
 

@@ -943,7 +943,7 @@ var (
 	//   observe         `observe`
 	//   administer      `admin`
 	//
-	// docs/reference/rights.md says what each right allows.
+	// docs/operate/auth.md says what each right allows.
 	//
 	// optional string right = 83741;
 	E_Right = &file_reparto_v1_payload_proto_extTypes[0]

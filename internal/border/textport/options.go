@@ -126,7 +126,7 @@ type Options struct {
 	RecordMax int
 
 	// TracerProvider creates a trace for each text task, with the same spans as the
-	// SDKs; see docs/operate/tracing.md. Spans are created while the balancer's state is
+	// SDKs; see docs/operate/monitoring.md. Spans are created while the balancer's state is
 	// locked, so its processors must not block. Default: no traces.
 	TracerProvider trace.TracerProvider
 

@@ -28,7 +28,7 @@ Limits apply to queued tasks too; running tasks continue. They survive a restart
 and reach all balancers that share the store. Each balancer applies them to its
 own tasks, unless the function has --scope cluster, --key-order, --key-debounce
 or keep-first. The flags --default-* apply to new tasks that don't name the
-option themselves. See docs/reference/limits.md.`
+option themselves. See docs/guides/concurrency.md.`
 
 const limitsExamples = `  client functions limits sum --key-max-running 3 --key-rate 50/s
   client functions limits sum --key-weight 'paid-*=5' --on-limit refuse

@@ -232,7 +232,7 @@ func (k *durableSimulation) retry() {
 		return
 	}
 	// A strict order puts the task behind the others of its key. If one of those waits for it
-	// through another line, all wait until one expires; docs/reference/tasks.md names this limit.
+	// through another line, all wait until one expires; docs/guides/job-dependencies.md names this limit.
 	if k.order != nil && k.mayBeAwaitedElsewhere(&r) {
 		return
 	}

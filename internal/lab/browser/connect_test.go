@@ -103,10 +103,10 @@ const countFailures = `
 	const realFetch = window.fetch;
 	window.fetch = (...request) => realFetch(...request).catch((e) => { window.failures++; throw e; });`
 
-// TestConnectWeb_OfflineDuringRunTask_TaskRunsOnce runs the script of docs/reference/http.md. Its
+// TestConnectWeb_OfflineDuringRunTask_TaskRunsOnce runs the script of docs/guides/http.md. Its
 // stored task gets a function that the test controls, and ends while the browser is offline.
 func TestConnectWeb_OfflineDuringRunTask_TaskRunsOnce(t *testing.T) {
-	script := regexp.MustCompile("(?s)```js\n( *import [^\n]*@connectrpc.*?)```").FindStringSubmatch(readFile(t, "../../../docs/reference/http.md"))[1]
+	script := regexp.MustCompile("(?s)```js\n( *import [^\n]*@connectrpc.*?)```").FindStringSubmatch(readFile(t, "../../../docs/guides/http.md"))[1]
 	// Chromium's emulation refuses only new requests. A proxy breaks the one that waits.
 	proxy := httptest.NewUnstartedServer(nil)
 	t.Cleanup(proxy.Close)

@@ -6,7 +6,7 @@ import (
 	"reparto/internal/lab/conformance/script"
 )
 
-// replayRows are ordinary handlers with the effects that docs/reference/passes.md gives them.
+// replayRows are ordinary handlers with the effects that docs/guides/workflows.md gives them.
 var replayRows = slices.Concat(sagaRows, fallbackRows, collectedRows, stuckRows, pollerRows, deployRows, checkpointRows)
 
 var sagaRows = []Row{

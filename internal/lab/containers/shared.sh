@@ -9,9 +9,9 @@ check_shared() {
   import_s3
 
   export REPARTO_HTTP_ORIGIN=http://localhost:5500
-  follow start/containers.md COMPOSE_FILE=deploy/compose-shared.yaml
+  follow start/installing.md COMPOSE_FILE=deploy/compose-shared.yaml
   await_cluster
-  expect "the manual's calls by gRPC and by HTTP" '6 6' follow start/containers.md 'curl --data'
+  expect "the manual's calls by gRPC and by HTTP" '6 6' follow start/installing.md 'curl --data'
   check_clients http://localhost:9090
   check_link
   check_deploy 'balancer-a balancer-b' balancer-a balancer-b worker
@@ -21,11 +21,11 @@ check_shared() {
   step compose-shared-tls.yaml
   docker compose down
   follow operate/tls.md 'issue()' 2>/dev/null
-  follow start/containers.md 'issue balancer' 2>/dev/null
-  follow start/containers.md compose-shared-tls.yaml
+  follow start/installing.md 'issue balancer' 2>/dev/null
+  follow start/installing.md compose-shared-tls.yaml
   export REPARTO_TLS_CA=ca.pem CURL_CA_BUNDLE=ca.pem
   await_cluster
-  expect "the manual's calls with TLS" '6 6' follow start/containers.md 'curl --cacert'
+  expect "the manual's calls with TLS" '6 6' follow start/installing.md 'curl --cacert'
   check_clients https://localhost:9090
   expect 'a balancer with TLS becomes healthy' '' eventually prints healthy inspect balancer-a '{{.State.Health.Status}}'
 }
@@ -67,7 +67,7 @@ preflight() {
 
 echo_large() {
   rm -f large.copy
-  recipe start/containers.md large.copy | timeout 90 bash -e && cmp large large.copy
+  recipe start/installing.md large.copy | timeout 90 bash -e && cmp large large.copy
 }
 
 # check_link sends a task to a balancer that can run it only through RabbitMQ. The worker has an image of the user's.

@@ -6,7 +6,7 @@ check_single() {
   check_names
   import_prometheus
   import_grafana
-  follow start/containers.md COMPOSE_FILE=deploy/compose.yaml >answer </dev/null
+  follow start/installing.md COMPOSE_FILE=deploy/compose.yaml >answer </dev/null
   expect 'the first task of the manual' 6 cat answer
   expect 'a call by HTTP' 3 curl --data 1,2 localhost:8080/v1/functions/sum
   expect 'Prometheus reads the balancer' '' eventually prints 1 scraped

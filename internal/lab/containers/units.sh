@@ -62,7 +62,7 @@ check_units() {
   expect 'a command in Java' started machine 'reparto submit --timeout 60s java x'
   expect 'each worker has its own user' 2 machine 'for name in a b; do reparto run user-$name x; done | sort -u | wc -l'
   check_long_name
-  expect 'a restart of all units repeats no job' 1 interrupted machine_follows operate/deploys.md 'systemctl restart'
+  expect 'a restart of all units repeats no job' 1 interrupted machine_follows operate/systemd.md 'systemctl restart'
   expect 'a reboot repeats no job' 1 interrupted reboot_machine
   check_unit_restore 'in the directory'
   check_separate_disk
@@ -143,7 +143,7 @@ database=postgres://postgres@localhost/reparto
 
 check_shared_store() {
   machine "sed -i 's,postgres://[^ ]*,$database,' deploy/systemd/shared-store.conf; sed -i /^store:/d /etc/reparto/balancer.yaml"
-  machine_follows operate/cluster.md shared-store.conf
+  machine_follows operate/systemd.md shared-store.conf
   machine 'systemctl restart reparto-balancer'
   expect 'the store of shared-store.conf applies' "$database" store
   expect 'a reboot with a local PostgreSQL repeats no job' 1 interrupted reboot_machine

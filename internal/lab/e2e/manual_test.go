@@ -22,7 +22,7 @@ import (
 func TestManual_Commands_PrintWhatThePageShows(t *testing.T) {
 	testkit.Long(t)
 	t.Parallel()
-	pages := []string{"README.md", "docs/start/tutorial.md", "docs/guides/moving.md", "docs/guides/job-dependencies.md"}
+	pages := []string{"README.md", "docs/start/tutorial.md", "docs/guides/text-protocol.md", "docs/guides/job-dependencies.md"}
 	for _, page := range testkit.Scale(pages[:1], pages[1:]) {
 		t.Run(filepath.Base(page), func(t *testing.T) {
 			steps := stepsOf(t, page)

@@ -12,7 +12,7 @@ import (
 	"reparto/internal/test/testkit"
 )
 
-// faults are the kinds of faults, as the rows of the table in docs/operate/failover.md.
+// faults are the kinds of faults, as the rows of the table in docs/benchmarks.md.
 var faults = []struct{ how, whom, text string }{
 	{kill, holder, "a balancer is killed"},
 	{stop, holder, "a balancer gets SIGTERM"},

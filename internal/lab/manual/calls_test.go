@@ -19,7 +19,7 @@ import (
 var callGuides = []guide{
 	{"docs/guides/calls.md", []string{"runModel []float64"}, checkCalls},
 	{"docs/guides/streaming.md", []string{"toSpanish string", "show"}, checkStreaming},
-	{"docs/guides/batches.md", []string{"scoreAll []float64"}, checkBatches},
+	{"docs/guides/streaming.md#batch-calls", []string{"scoreAll []float64"}, checkBatches},
 }
 
 func checkCalls(e *example) {
@@ -33,8 +33,7 @@ func checkCalls(e *example) {
 	e.contains(err, errDown.Error())
 	e.equal(len(e.calls("runModel", 3)), 3) // the error is not retried
 
-	e.continueOn("docs/guides/overload.md", checkOverload)
-	e.continueOn("docs/guides/choosing-a-worker.md", checkBalancing)
+	e.continueOn("docs/guides/balancing.md", inTurn(checkOverload, checkBalancing))
 	e.contains(e.enter("--default-attempt-timeout"), "least-busy") // internal/lab/bench/peers runs the whole block
 }
 

@@ -12,8 +12,10 @@ import (
 	"reparto/internal/test/testkit"
 )
 
-// A guide is a page whose code TestGuides runs. docs/internals/testing.md says how to write one.
+// A guide is a page, or a part of one, whose code TestGuides runs. docs/internals/testing.md says how to write one.
 type guide struct {
+	// page is a path. If the code below a heading is a program of its own, a second guide adds "#" and that heading's
+	// anchor to the path. The first guide then ends at that heading.
 	page string
 	// own names the functions that stand for the reader's code, each with the Go type of its result if it has one:
 	// "deliver", "price int".
@@ -44,11 +46,11 @@ var testedElsewhere = map[string]string{
 	"docs/guides/django.md":   "sdk/python/tests/frameworks/test_guides.py",
 	"docs/guides/embedded.md": "internal/server/embedded/manual_test.go",
 	"docs/guides/http.md":     "sdk/typescript/test/chat-oracle.test.mjs",
-	"docs/guides/moving.md":   "sdk/python/tests/test_examples.py",
 	"docs/guides/recipes.md":  "sdk/typescript/frameworks/guides.mjs",
 	"docs/guides/river.md":    "repartotest/guide_test.go",
 
 	"docs/guides/http-servers.md": "internal/lab/llama/llama_test.go",
+	"docs/guides/text-protocol.md": "sdk/python/tests/test_examples.py",
 	"docs/start/installing.md":    ".ci/install",
 	"docs/start/plain-grpc.md":    "internal/lab/interop/quickstart_test.go",
 }

@@ -31,7 +31,7 @@ var jobGuides = []guide{
 	{"docs/guides/timeouts.md", []string{"download", "noteMinutes"}, checkTimeouts},
 	{"docs/guides/delayed-jobs.md", []string{"isEncoded bool", "announce"}, checkDelayedJobs},
 	{"docs/guides/cron-jobs.md", []string{"writeReport", "readFeed"}, checkCronJobs},
-	{"docs/guides/cancelling.md", []string{"importPage"}, checkCancelling},
+	{"docs/guides/timeouts.md#cancelling-jobs", []string{"importPage"}, checkCancelling},
 	{"docs/guides/results.md", []string{"wordsOn int", "showState"}, checkResults},
 	{"docs/guides/failed-jobs.md", []string{"alertTeam"}, checkFailedJobs},
 	{"docs/guides/callbacks.md", []string{"insertJob", "saveOutcome", "writeExport"}, checkCallbacks},

@@ -13,7 +13,7 @@ import (
 var limitGuides = []guide{
 	{"docs/guides/same-key.md", []string{"saveEvent"}, inTurn(checkUniqueJobs, checkDebounce, checkOrdering)},
 	{"docs/guides/concurrency.md", []string{"writeExport", "encode"}, inTurn(checkConcurrency, checkPriorities)},
-	{"docs/guides/rate-limits.md", nil, checkRateLimits},
+	{"docs/guides/concurrency.md#rate-limits", nil, checkRateLimits},
 }
 
 func (e *example) limits(function string) admin.FunctionLimits {

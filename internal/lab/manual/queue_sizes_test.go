@@ -4,6 +4,8 @@ package manual
 
 import (
 	"context"
+	"errors"
+	"strings"
 
 	"reparto/client"
 	"reparto/internal/test/testkit"
@@ -31,4 +33,18 @@ func checkQueueSizes(e *example) {
 	e.equal(e.call("pauseMail"), true)
 	e.enter("resume")
 	e.equal(e.call("resumeMail"), false)
+	checkLists(e)
+}
+
+func checkLists(e *example) {
+	e.returns("charge", errors.New("HTTP 402"))
+	e.serve("charge", 1)
+	declined := e.finish(e.enqueue("charge", ""), client.Failed).ID
+	ofAcme, err := e.client.Enqueue(e.ctx, client.DurableTask{Function: "export", Key: "acme"})
+	noError(e.T, err)
+
+	byError, byKey := e.enter("--error-message"), e.enter("--key")
+	e.contains(byError, declined)
+	e.contains(byKey, ofAcme)
+	e.equal(strings.Contains(byError, ofAcme) || strings.Contains(byKey, declined), false)
 }

@@ -3,6 +3,7 @@
 package manual
 
 import (
+	"cmp"
 	"errors"
 	"io/fs"
 	"os"
@@ -28,7 +29,42 @@ type source struct {
 	files map[string]string
 }
 
-func (g guide) name() string { return strings.TrimSuffix(path.Base(g.page), ".md") }
+// name returns the anchor of a page's second part, and otherwise the name of the page.
+func (g guide) name() string {
+	file, heading, _ := strings.Cut(g.page, "#")
+	return cmp.Or(heading, strings.TrimSuffix(path.Base(file), ".md"))
+}
+
+// secondParts has the anchor at which the second guide of a page begins, by the page's path. The checks in guides use
+// this map, so only init can fill it.
+var secondParts = map[string]string{}
+
+func init() {
+	for _, g := range guides {
+		if file, heading, isPart := strings.Cut(g.page, "#"); isPart {
+			secondParts[file] = heading
+		}
+	}
+}
+
+// text returns the guide's part of its page. A second part begins with empty lines, so that its lines keep their numbers.
+func (g guide) text(t *testing.T) string {
+	file, heading, _ := strings.Cut(g.page, "#")
+	text := readFile(t, file)
+	if secondParts[file] == "" {
+		return text
+	}
+	title := regexp.MustCompile("(?mi)^## " + strings.ReplaceAll(secondParts[file], "-", " ") + "$")
+	at := title.FindStringIndex(text)
+	if at == nil {
+		t.Fatalf("%s has no heading with the anchor %s", file, secondParts[file])
+	}
+	first, second := text[:at[0]], text[at[0]:]
+	if heading == "" {
+		return first
+	}
+	return strings.Repeat("\n", strings.Count(first, "\n")) + second
+}
 
 // source returns the blocks whose fence names this language.
 func (g guide) source(t *testing.T, language string) source {
@@ -36,7 +72,7 @@ func (g guide) source(t *testing.T, language string) source {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		t.Fatal(err)
 	}
-	text := readFile(t, g.page)
+	text := g.text(t)
 	for _, found := range replacement.FindAllStringSubmatch(string(hidden), -1) {
 		if !strings.Contains(text, found[1]) {
 			t.Fatalf("%s lacks %s, which its test replaces", g.page, found[1])

@@ -138,7 +138,7 @@ func TestBlobKey_Deleted_RevokesURLsAndKeepsObjects(t *testing.T) {
 	b = s.serve(balancer)
 	s.await(download, "200") // the signed URL still works after a restart with the same signing key
 
-	s.check(os.Remove(filepath.Join(s.dir, "blobs", s.recipe(blobPage+"#How objects are protected", "key"))))
+	s.check(os.Remove(filepath.Join(s.dir, "blobs", s.recipe(blobPage+"#Use a directory", "key"))))
 	s.stop(b)
 	s.serve(balancer)
 	s.await(download, "403")

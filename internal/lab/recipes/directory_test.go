@@ -91,7 +91,7 @@ func TestRecovery_MissingMarker_KeepsAllTasks(t *testing.T) {
 	s.stop(b)
 	s.run("rm reparto-data/marker.manifest.*; ! reparto-balancer")
 
-	s.serve(s.recipe("operate/durability.md", "touch copy"))
+	s.serve(s.recipe("operate/storage.md", "touch copy"))
 	s.wantFilled()
 }
 
@@ -112,6 +112,6 @@ func TestRecovery_DamagedLog_KeepsTheEarlierWrites(t *testing.T) {
 	refused.Exit()
 
 	fillIn := strings.NewReplacer("4711", place[1], "000007.seg", place[2]).Replace
-	s.serve(fillIn(s.recipe("operate/durability.md", "truncate")))
+	s.serve(fillIn(s.recipe("operate/storage.md", "truncate")))
 	s.wantFilled()
 }

@@ -15,7 +15,7 @@ func TestArchive_FinishedTasks_HaveArgumentsAndResults(t *testing.T) {
 	t.Parallel()
 	s := newShell(t)
 	s.serve("reparto-balancer --blobs file:blobs")
-	archive := s.recipe("operate/history.md", "archive.jsonl")
+	archive := s.recipe("guides/results.md", "archive.jsonl")
 	s.run(archive)
 	s.want("cat archive.jsonl", "")
 
@@ -45,7 +45,7 @@ func TestDelete_ByIDAndByFilter_LeavesOtherTasks(t *testing.T) {
 	s.serve("reparto-balancer")
 	s.fill()
 	s.run("reparto enqueue --id cancelled sum 1; reparto cancel cancelled")
-	byID, dryRun, _ := strings.Cut(s.recipe("operate/history.md", "reparto delete"), "\n")
+	byID, dryRun, _ := strings.Cut(s.recipe("guides/results.md", "reparto delete"), "\n")
 	ofAnyAge := strings.NewReplacer("3d", "1ms").Replace
 	deletion := strings.Replace(dryRun, "--dry-run", "", 1)
 
@@ -61,7 +61,7 @@ func TestFailedRetention_OfTheBalancer_KeepsOnlyFailuresLonger(t *testing.T) {
 	testkit.Long(t)
 	t.Parallel()
 	s := newShell(t)
-	s.serve(s.recipe("operate/history.md", "--failed-retention"))
+	s.serve(s.recipe("guides/results.md", "--failed-retention"))
 	s.fill()
 	const days = `[.forget_time, .finish_time | .[:19] + "Z" | fromdate] | (.[0] - .[1]) / 86400 | round`
 	s.want("reparto get --output json order-7 refused | jq '"+days+"'", "1 30")
@@ -82,7 +82,7 @@ func TestRetry_InnocentTaskOfLostWorkers_RunsAgain(t *testing.T) {
 	s.await(get+".state,.failure.reason", "FAILED WORKER_LOST")
 
 	s.start("reparto-worker --exec work=cat")
-	s.run(s.recipe("reference/jobs.md", "--reason WORKER_LOST"))
+	s.run(s.recipe("guides/retries.md", "--reason WORKER_LOST"))
 	s.want("reparto wait innocent", "data")
 }
 

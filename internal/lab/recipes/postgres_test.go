@@ -94,12 +94,12 @@ func TestReplication_ToASubscriber_MovesTheStore(t *testing.T) {
 	publisher.Stop(t)
 	publisher.Start(t)
 	b := s.serve(onPostgres)
-	s.run(psql("reparto", s.recipe("reference/stores.md", "CREATE PUBLICATION")))
-	s.run(s.recipe("reference/stores.md", "pg_dump") + " reparto > schema.sql")
+	s.run(psql("reparto", s.recipe("operate/postgres.md#Logical replication", "CREATE PUBLICATION")))
+	s.run(s.recipe("operate/postgres.md#Logical replication", "pg_dump") + " reparto > schema.sql")
 
 	s.usePostgres()
 	s.run(psql("reparto", `\i schema.sql`))
-	s.run(psql("reparto", s.recipe("reference/stores.md", "DROP CONSTRAINT")))
+	s.run(psql("reparto", s.recipe("operate/postgres.md#Logical replication", "DROP CONSTRAINT")))
 	source := "'" + publisher.URL("reparto") + "'"
 	s.run(psql("reparto", "CREATE SUBSCRIPTION moving CONNECTION "+source+" PUBLICATION changes"))
 	s.await(psql("reparto", "SELECT bool_and(srsubstate IN ('s', 'r')) FROM pg_subscription_rel"), "t")
@@ -120,7 +120,7 @@ func TestOutbox_RefusedRows_AreDiscardedOrRetriedByID(t *testing.T) {
 	s.usePostgres()
 	s.run("createdb shop")
 	s.serve("reparto-balancer")
-	install, relay, _ := strings.Cut(s.recipe("reference/outbox.md", "reparto-outbox install"), "\n")
+	install, relay, _ := strings.Cut(s.recipe("guides/transactions.md", "reparto-outbox install"), "\n")
 	enqueue := func(id string) {
 		s.run(psql("shop", `SELECT reparto_outbox.enqueue('mail', '', '{"task_id":"`+id+`","after":["order"]}')`))
 	}
@@ -131,7 +131,7 @@ func TestOutbox_RefusedRows_AreDiscardedOrRetriedByID(t *testing.T) {
 	s.start(strings.Replace(relay, "localhost:9090", "$REPARTO_BALANCER", 1))
 	refused := psql("shop", "SELECT id FROM reparto_outbox.task WHERE refusal <> '' ORDER BY 1")
 	s.await(refused, "receipt-7 receipt-8")
-	commands := strings.Split(s.recipe("reference/outbox.md", "reparto-outbox discard"), "\n")
+	commands := strings.Split(s.recipe("guides/transactions.md", "reparto-outbox discard"), "\n")
 	status, retry, discard := commands[0], commands[1], commands[2]
 	if !strings.Contains(s.run(status), "receipt-7") {
 		t.Error("the status lacks the refused row")

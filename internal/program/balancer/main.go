@@ -333,7 +333,7 @@ func (o *settings) addFlags(cmd *cobra.Command) {
 	f.IntVar(&b.MaxFunctionQueuedTasks, "max-function-queued-tasks", defaults.Dispatch.Balance.MaxFunctionQueuedTasks, "queued tasks of one function")
 	flagunit.Size(f, &b.MaxFunctionQueuedBytes, "max-function-queued-bytes", 0, "bytes of queued tasks of one function; 0: by --memory, up to 256 MiB")
 	f.IntVar(&b.MaxKeys, "max-function-keys", defaults.Dispatch.Balance.MaxKeys, "keys of one function that are in use at a time")
-	f.StringVar(&o.Functions, "functions", "", "YAML `FILE` with limits per function and per key (see docs/reference/limits.md), read again when it changes")
+	f.StringVar(&o.Functions, "functions", "", "YAML `FILE` with limits per function and per key (see docs/guides/concurrency.md), read again when it changes")
 	cli.PreferVariable(f, "functions", "REPARTO_FUNCTIONS_FILE")
 	config.Include("auth", server.CheckAuth)
 	config.Include("functions", server.CheckFunctions)
@@ -343,9 +343,9 @@ func (o *settings) addFlags(cmd *cobra.Command) {
 	f.DurationVar(&b.FitWait, "fit-wait", defaults.Dispatch.Balance.FitWait, "how long a task too large for all workers waits for one that accepts it, since the last left; 0: not at all")
 	f.IntVar(&b.SubmitShare, "submit-share", defaults.Dispatch.Balance.SubmitShare, "percentage of assignments for submitted tasks while durable ones wait too; 0: the oldest task goes first")
 	f.BoolVar(&o.reorderOverloaded, "reorder-overloaded", true,
-		"start the newest calls of a function first while its older ones keep timing out (docs/reference/balancing.md)")
+		"start the newest calls of a function first while its older ones keep timing out (docs/guides/balancing.md)")
 	f.BoolVar(&o.avoidFailingWorkers, "avoid-failing-workers", true,
-		"give fewer tasks to a worker after five errors or timeouts in a row (docs/reference/balancing.md)")
+		"give fewer tasks to a worker after five errors or timeouts in a row (docs/guides/balancing.md)")
 	f.DurationVar(&b.Aging, "priority-aging", defaults.Dispatch.Balance.Aging, "the waiting time that makes up for one step of priority")
 	f.DurationVar(&b.Backoff, "backoff", defaults.Dispatch.Balance.Backoff, "wait before the next attempt after the first that failed; it doubles with each further one")
 	f.DurationVar(&b.MaxBackoff, "max-backoff", defaults.Dispatch.Balance.MaxBackoff, "longest such wait")

@@ -25,7 +25,7 @@ var producing = trace.WithSpanKind(trace.SpanKindProducer)
 // a worker has it. Both are children of the client's span.
 //
 // Spans are created while the dispatcher's mutex is held, which takes about 8 µs per
-// sampled task (see docs/operate/tracing.md). There is no I/O and no waiting, because a batch
+// sampled task (see docs/operate/monitoring.md). There is no I/O and no waiting, because a batch
 // span processor drops spans when its queue is full. Under high load, clients should
 // therefore sample.
 type balancer struct{ tracer trace.Tracer }

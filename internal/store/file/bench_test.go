@@ -28,7 +28,7 @@ func tasksOf(first, n, size int) []task.Change {
 // BenchmarkDiskUse measures the disk space of a finished task with a result of 100
 // bytes, for several sizes of a payload that can't be compressed. "disk-B/task" is the
 // space until the task is deleted, "log-B/task" the total written to the log for it.
-// docs/reference/stores.md lists the numbers.
+// docs/benchmarks.md lists the numbers.
 func BenchmarkDiskUse(b *testing.B) {
 	const batch = 200
 	for _, size := range []int{0, 100, 1000, 10000} {

@@ -44,7 +44,7 @@ func (in *instance) salvage(r *task.Record, stored task.State, damage error) {
 }
 
 // restore is the remedy for a data directory that can't be opened.
-const restore = "keep it as it is, and restore a backup into another directory (docs/operate/durability.md, docs/operate/backup.md)"
+const restore = "keep it as it is, and restore a backup into another directory (docs/operate/storage.md, docs/operate/backup.md)"
 
 // report informs the operator of damage that any caller has found. It calls OnDamage
 // each time, and logs only the first occurrences.

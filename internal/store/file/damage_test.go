@@ -108,7 +108,7 @@ func flip(b []byte, at int) []byte {
 	return b
 }
 
-// TestOpen_DamagedFile_RefusedOrReported: this is what docs/reference/stores.md promises for
+// TestOpen_DamagedFile_RefusedOrReported: this is what docs/operate/storage.md promises for
 // each kind of file. If Open refuses the directory, it deletes nothing.
 func TestOpen_DamagedFile_RefusedOrReported(t *testing.T) {
 	testkit.Long(t)

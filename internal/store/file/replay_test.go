@@ -205,7 +205,7 @@ func TestOpen_TornWrite_IsLoggedAndIsNoDamage(t *testing.T) {
 	storetest.Want(t, s, "one", queued("one"))
 }
 
-// The test also follows the remedy in docs/operate/durability.md.
+// The test also follows the remedy in docs/operate/storage.md.
 func TestOpen_DamagedWriteBeforeOthers_IsRefused(t *testing.T) {
 	mem := vfs.NewMem()
 	s := open(t, "data", mem)

@@ -44,7 +44,7 @@ test.each([
   ["a reply", "says(heard(prompt))", /<p>Hi<.*<p>order 7<.*Stop<\/button><script/],
   ["Retry for a failed reply", "refuse()", /<p>Hi<.*<button>Retry<\/button>/],
 ])("after a reload, the code of the guide shows %s", async (_, reply, html) => {
-  const [handler, ...page] = codeOf("guides/chat.md");
+  const [handler, ...page] = codeOf("guides/chat.md").slice(0, -1); // the last block is another handler
   const b = await balancer();
   const program = `import { Chat as Earlier } from "@ai-sdk/react";
     import { Worker } from "@reparto/sdk/node";
@@ -126,7 +126,7 @@ describe.each([6, 7])("with the AI SDK %i", (version) => {
     const pay = ai.tool({ inputSchema: z.object({}), execute: () => "paid" });
     const agent = new ai.ToolLoopAgent({ model, tools: { pay } });
     const task = (_: string, chat: never) => worker(b.grpc, { chat });
-    new Function("worker", "runAgent", "agent", codeOf("reference/chat.md")[0]!)({ task }, runAgent, agent);
+    new Function("worker", "runAgent", "agent", codeOf("guides/chat.md").at(-1)!)({ task }, runAgent, agent);
     const chat = new Chat({
       id: "c",
       transport: new TaskChatTransport(client(b.http, "http"), "chat"),

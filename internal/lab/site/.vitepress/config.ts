@@ -3,6 +3,7 @@ import { slug } from "github-slugger";
 import { defineConfig } from "vitepress";
 import { checkAnchors } from "./anchors";
 import { writePages } from "./pages";
+import { readMoves, scriptOf, writeRedirects } from "./redirects";
 import { search } from "./search";
 import { sidebarOf } from "./sidebar";
 
@@ -10,6 +11,7 @@ const site = fileURLToPath(new URL("..", import.meta.url));
 // The tests build small manuals of their own.
 const root = process.env.DOCS_ROOT ?? `${site}../../..`;
 writePages(root, `${site}build/pages`);
+const moved = readMoves(`${site}moved.txt`);
 
 export default defineConfig({
   title: "Reparto",
@@ -44,7 +46,13 @@ export default defineConfig({
     outline: [2, 3],
     search: { provider: "local", options: search },
   },
+  // A page that still exists sends the readers of its moved sections on.
+  transformHead({ page }) {
+    const moves = moved.get(page.replace(/\.md$/, ".html"));
+    return moves ? [["script", {}, scriptOf(moves)]] : [];
+  },
   buildEnd({ outDir, pages }) {
     checkAnchors(outDir, pages);
+    writeRedirects(outDir, moved);
   },
 });

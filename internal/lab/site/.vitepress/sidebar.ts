@@ -3,19 +3,16 @@ import { posix as path } from "node:path";
 import type { DefaultTheme } from "vitepress";
 import { placeOf } from "./pages";
 
-const REFERENCE = "docs/reference/README.md";
 const OPEN_SECTIONS = 3;
 
-/** Returns the sections of the manual's index. The pages of the reference come from its own index. */
+/** Returns the sections of the manual's index. */
 export function sidebarOf(root: string): DefaultTheme.SidebarItem[] {
   const read = (source: string): string => readFileSync(path.join(root, source), "utf8");
 
-  function itemsOf(text: string, directory: string): DefaultTheme.SidebarItem[] {
-    return [...text.matchAll(/\]\(([^)#]+\.md)\)/g)].flatMap(([, link]) => {
-      const source = path.join(directory, link);
-      const page = read(source);
-      const item = { text: /^# (.*)/m.exec(page)?.[1].replaceAll("`", ""), link: `/${placeOf(source)}` };
-      return source === REFERENCE ? [item, ...itemsOf(page, path.dirname(source))] : [item];
+  function itemsOf(section: string): DefaultTheme.SidebarItem[] {
+    return [...section.matchAll(/\]\(([^)#]+\.md)\)/g)].map(([, link]) => {
+      const source = path.join("docs", link);
+      return { text: /^# (.*)/m.exec(read(source))?.[1].replaceAll("`", ""), link: `/${placeOf(source)}` };
     });
   }
 
@@ -23,6 +20,6 @@ export function sidebarOf(root: string): DefaultTheme.SidebarItem[] {
   return sections.map((section, number) => ({
     text: section.split("\n")[0],
     collapsed: number >= OPEN_SECTIONS,
-    items: itemsOf(section, "docs"),
+    items: itemsOf(section),
   }));
 }

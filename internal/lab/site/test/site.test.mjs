@@ -10,7 +10,7 @@ after(() => browser.close());
 const pagesOf = (links) => [...new Set(links.map((link) => link.replace(/^\/|\.html.*/g, "")))];
 
 for (const [words, wanted] of Object.entries({
-  "rate limit": "guides/rate-limits",
+  "rate limit": "guides/concurrency",
   concurrency: "guides/concurrency",
   cron: "guides/cron-jobs",
   "How do I retry with exponential backoff?": "guides/retries",
@@ -18,12 +18,12 @@ for (const [words, wanted] of Object.entries({
   "graceful shutdown": "guides/graceful-shutdown",
   "dead letter queue": "guides/failed-jobs",
   "run task monthly": "guides/cron-jobs",
-  "revoke subtask": "guides/cancelling",
+  "revoke subtask": "guides/timeouts",
   "unique job per period": "guides/same-key",
-  "avoid overloading worker": "guides/overload",
+  "avoid overloading worker": "guides/balancing",
   "arguments not JSON serializable": "guides/jobs",
-  "stop active job": "guides/cancelling",
-  "clean up old results": "guides/cancelling",
+  "stop active job": "guides/timeouts",
+  "clean up old results": "guides/results",
   "serve a model": "guides/calls",
   SSO: "operate/single-sign-on",
   UI: "operate/console",
@@ -32,7 +32,7 @@ for (const [words, wanted] of Object.entries({
   DAG: "guides/job-dependencies",
   interceptor: "guides/middleware",
   countdown: "guides/delayed-jobs",
-  "purge queue": "guides/cancelling",
+  "purge queue": "guides/timeouts",
   "continue as new": "guides/long-running-workflows",
   "job stuck": "operate/troubleshooting",
 })) {
@@ -65,13 +65,31 @@ test("the search leaves out the internals", async () => {
 
 test("a result opens its page, and the chosen language holds on the next page", async () => {
   await search(page, "rate limit");
-  await page.locator('a.result[href*="guides/rate-limits"]').first().click();
+  await page.locator('a.result[href*="guides/concurrency"]').first().click();
   await page.locator(".vp-doc .tabs label", { hasText: "Python" }).first().click();
   await page.locator('.VPSidebar a[href*="guides/retries"]').click();
   await page.locator("main h1", { hasText: "Retries" }).waitFor();
   await page.locator("main .vp-code-group .language-python").first().waitFor();
   assert.equal(await page.locator("main .vp-code-group .language-go:visible").count(), 0);
 });
+
+for (const [old, wanted] of Object.entries({
+  "guides/rate-limits.html": "guides/concurrency.html#rate-limits",
+  "guides/rate-limits.html#throttle-a-function": "guides/concurrency.html#rate-limits",
+  "guides/compensation.html#avoid-a-double-charge": "guides/workflow-errors.html#avoid-a-double-charge",
+  "reference/jobs.html#unique-jobs": "guides/same-key.html#unique-jobs",
+  "operate/deploys.html#grace-periods": "guides/graceful-shutdown.html#grace-periods",
+  "operate/deploys.html#restart-a-balancer": "operate/deploys.html#restart-a-balancer",
+  "reference/index.html": "index.html#appendix",
+})) {
+  test(`the old address ${old} leads to ${wanted}`, async () => {
+    await page.goto("about:blank"); // or the browser would only scroll, if it shows that page
+    await page.goto(`/${old}`, { waitUntil: "commit" });
+    await page.locator(`main [id="${wanted.split("#")[1]}"]`).waitFor();
+    const { pathname, hash } = new URL(page.url());
+    assert.equal(pathname.replace(/\/$/, "/index.html") + hash, `/${wanted}`);
+  });
+}
 
 test("the navigation leads to the API references", async () => {
   await page.getByRole("link", { name: "Python API" }).click();

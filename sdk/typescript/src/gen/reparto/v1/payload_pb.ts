@@ -566,7 +566,7 @@ export const PayloadService: GenService<{
  *   observe         `observe`
  *   administer      `admin`
  *
- * docs/reference/rights.md says what each right allows.
+ * docs/operate/auth.md says what each right allows.
  *
  * @generated from extension: string right = 83741;
  */

@@ -1,5 +1,5 @@
 # Traefik in front of two balancers, for clients and workers. Tested with Traefik 3.7.
-# docs/operate/proxies.md explains the settings. routes.yaml has the addresses of the balancers.
+# docs/operate/proxies.md says how to use it. routes.yaml has the addresses of the balancers.
 #
 # Start the balancers with --shutdown-delay 5s, so that a restart fails no request.
 

@@ -61,7 +61,7 @@ func TestFailedRetention_OfTheBalancer_KeepsOnlyFailuresLonger(t *testing.T) {
 	testkit.Long(t)
 	t.Parallel()
 	s := newShell(t)
-	s.serve(s.recipe("guides/results.md", "--failed-retention"))
+	s.serve(s.recipe("guides/results.md", "--failed-retention 30d"))
 	s.fill()
 	const days = `[.forget_time, .finish_time | .[:19] + "Z" | fromdate] | (.[0] - .[1]) / 86400 | round`
 	s.want("reparto get --output json order-7 refused | jq '"+days+"'", "1 30")

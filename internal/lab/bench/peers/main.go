@@ -2,7 +2,6 @@
 //
 //	make bench-peers ARGS=-install         in the root of the repository: only installs and builds
 //	make bench-peers                       measures and writes all tables
-//	make bench-peers ARGS=-readme          measures and writes only the README's table
 //	make bench-peers ARGS='-previous REV'  also prints the ratios to an earlier release
 //	go run . -tables jobs -rows River      in this directory; only prints
 //
@@ -29,7 +28,6 @@ type options struct {
 	rounds         int
 	scale          scale
 	write, install bool
-	readme         bool
 	previous       string
 	within         time.Duration
 }
@@ -56,7 +54,6 @@ func main() {
 	flag.IntVar(&o.rounds, "rounds", 3, "rounds of each table")
 	flag.Float64Var((*float64)(&o.scale), "scale", 1, "multiplies times and numbers of tasks; below 1, nothing is written")
 	flag.BoolVar(&o.write, "write", false, "write the results into docs/benchmarks.md and README.md")
-	flag.BoolVar(&o.readme, "readme", false, "only the rows of the README's table; docs/benchmarks.md is not written")
 	flag.BoolVar(&o.install, "install", false, "only install and build; Debian's packages need root")
 	flag.StringVar(&o.previous, "previous", "", "also print the ratios to the jobs, runs and calls of this git `revision`")
 	flag.DurationVar(&o.within, "within", 0, "leave out further rounds that would end after this time; 0: no limit")
@@ -79,7 +76,7 @@ func (o *options) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	builds := o.builds(chosen)
+	builds := ownBuilds(chosen)
 	standsAlone := builds != nil && !o.install
 	if standsAlone {
 		err = runAll(ctx, builds)
@@ -98,11 +95,12 @@ func (o *options) run(ctx context.Context) error {
 	var failures error
 	for turn := 0; turn < o.rounds*len(chosen) && ctx.Err() == nil; turn++ {
 		t, r := chosen[turn%len(chosen)], &all[turn%len(chosen)]
-		if r.rounds > 0 && !o.wantsAnotherRound(t, time.Since(began)+r.lastRound) {
+		wouldEndLate := o.within > 0 && time.Since(began)+r.lastRound > o.within
+		if r.rounds > 0 && wouldEndLate {
 			continue
 		}
 		failures = errors.Join(failures, r.addRound(ctx, t))
-		if write && !o.readme && ctx.Err() == nil {
+		if write && ctx.Err() == nil {
 			failures = errors.Join(failures, t.publish(top(), setup, *r))
 		}
 	}
@@ -124,29 +122,10 @@ func (o *options) run(ctx context.Context) error {
 	return errors.Join(failures, context.Cause(ctx))
 }
 
-// wantsAnotherRound reports whether a table gets a further round, which would end at that time of the run.
-func (o *options) wantsAnotherRound(t table, end time.Duration) bool {
-	if o.readme && t.waits > 0 { // such a round takes minutes, and hardly depends on the machine's speed
-		return false
-	}
-	return o.within == 0 || end <= o.within
-}
-
-// builds is like ownBuilds. The README's rows need none of the systems that prepare installs.
-func (o *options) builds(chosen []table) [][]string {
-	if o.readme {
-		return [][]string{buildBalancer(), buildWorker(), buildClient(), buildNATS()}
-	}
-	return ownBuilds(chosen)
-}
-
 // choose returns the tables with the rows to measure. It builds the previous release, if there is one.
 func (o *options) choose(ctx context.Context) (chosen []table, err error) {
 	for _, t := range allTables(o.scale) {
 		isWanted := func(r row) bool {
-			if o.readme && !isInReadme(t.name, r.name) {
-				return false
-			}
 			return o.rows.MatchString(r.name) && (!r.unlisted || o.previous != "")
 		}
 		t.rows = slices.DeleteFunc(t.rows, func(r row) bool { return !isWanted(r) && !r.baseline })

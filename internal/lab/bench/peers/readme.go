@@ -3,7 +3,6 @@ package main
 import (
 	"fmt"
 	"path/filepath"
-	"slices"
 	"strings"
 )
 
@@ -51,13 +50,6 @@ var readmeComparisons = []comparison{
 		title: "Jobs a second on PostgreSQL, enqueued in bulk", table: "jobs", peer: "River",
 		ours: figure{ourBulk, toDone}, theirs: figure{riverBulk, toDone},
 	},
-}
-
-// isInReadme reports whether the README has a figure of this row.
-func isInReadme(table, row string) bool {
-	return slices.ContainsFunc(readmeComparisons, func(c comparison) bool {
-		return c.table == table && (c.ours.row == row || c.theirs.row == row)
-	})
 }
 
 // line returns the row with the better figure in bold. It returns false if a figure was not measured.

@@ -3,7 +3,6 @@ package main
 import (
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -44,42 +43,52 @@ func TestReadmeTable_FigureIsMissing_GivesNoTable(t *testing.T) {
 	}
 }
 
-func TestChoose_Readme_HasEachFigureAndInstallsNothing(t *testing.T) {
-	everything := *regexp.MustCompile("")
-	o := options{tables: everything, rows: everything, readme: true, scale: 1}
-	chosen, err := o.choose(t.Context())
+// cellOnPage returns a figure as docs/benchmarks.md has it.
+func cellOnPage(t *testing.T, table string, f figure) string {
+	t.Helper()
+	page, err := os.ReadFile(filepath.Join(top(), "docs", "benchmarks.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, c := range readmeComparisons {
-		at := slices.IndexFunc(chosen, func(of table) bool { return of.name == c.table })
-		if at < 0 {
-			t.Fatalf("%s: there is no table %s", c.title, c.table)
-		}
-		for _, f := range []figure{c.ours, c.theirs} {
-			hasRow := slices.ContainsFunc(chosen[at].rows, func(r row) bool { return r.name == f.row })
-			hasColumn := slices.ContainsFunc(chosen[at].columns, func(of column) bool { return of.title == f.column.title })
-			if !hasRow || !hasColumn {
-				t.Errorf("%s: the table lacks the row %q or the column %q", c.title, f.row, f.column.title)
-			}
-		}
+	_, block, _, err := cutBlock(string(page), table)
+	if err != nil {
+		t.Fatal(err)
 	}
-	for _, command := range o.builds(chosen) {
-		if command[0] != "go" {
-			t.Errorf("the README's run needs %v", command)
-		}
+	cellsOf := func(line string) []string { return strings.Split(strings.Trim(line, "| "), " | ") }
+	lines := strings.Split(strings.TrimSpace(block), "\n")
+	column := slices.Index(cellsOf(lines[0]), f.column.title)
+	row := slices.IndexFunc(lines, func(line string) bool { return strings.HasPrefix(line, "| "+f.row+" | ") })
+	if column < 0 || row < 0 {
+		t.Fatalf("the table %s lacks the row %q or the column %q", table, f.row, f.column.title)
 	}
+	return cellsOf(lines[row])[column]
 }
 
-func TestPublishReadme_Table_ReplacesOneWithTheSameRows(t *testing.T) {
+func TestReadme_Figures_AreThoseOfTheBenchmarks(t *testing.T) {
 	readme, err := os.ReadFile(filepath.Join(top(), "README.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
+	unary := "|"
+	for _, name := range []string{noFrontName, plainStubName, streamStubName} {
+		unary += " " + cellOnPage(t, "unary", figure{name, someCallers}) + " |"
+	}
+	lines := []string{unary}
 	for _, c := range readmeComparisons {
-		if !strings.Contains(string(readme), "| "+c.title+" |") {
-			t.Errorf("the README lacks the row %q", c.title)
+		ours, theirs := cellOnPage(t, c.table, c.ours), cellOnPage(t, c.table, c.theirs)
+		lines = append(lines, "| "+c.title+" | "+ours+" | "+c.peer+": "+theirs+" |")
+	}
+	for _, line := range lines {
+		if !strings.Contains(strings.ReplaceAll(string(readme), "**", ""), line) {
+			t.Errorf("the README lacks %q: measure all its tables in one run, as docs/benchmarks.md says", line)
 		}
+	}
+}
+
+func TestPublishReadme_Table_ReplacesTheOldOne(t *testing.T) {
+	readme, err := os.ReadFile(filepath.Join(top(), "README.md"))
+	if err != nil {
+		t.Fatal(err)
 	}
 	file := filepath.Join(t.TempDir(), "README.md")
 	if err := os.WriteFile(file, readme, 0o600); err != nil {

@@ -3,31 +3,19 @@
 package clitest
 
 import (
-	"flag"
-	"os"
-	"os/exec"
-	"path/filepath"
 	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
 	"reparto/internal/cli"
+	"reparto/internal/text/pagetest"
 )
-
-var rewrite = flag.Bool("rewrite", false, "write the tables of flags in docs/reference")
-
-// T has the methods of *testing.T that this package uses.
-type T interface {
-	Helper()
-	Fatal(args ...any)
-	Fatalf(format string, args ...any)
-}
 
 // NoTaskFlags fails if the command or a subcommand has a flag with a name that begins
 // with task-. Its environment variable could be one of those that a worker sets for its
 // commands, such as REPARTO_TASK_ID.
-func NoTaskFlags(t T, c *cobra.Command) {
+func NoTaskFlags(t pagetest.T, c *cobra.Command) {
 	t.Helper()
 	for _, flags := range []*pflag.FlagSet{c.LocalFlags(), c.PersistentFlags()} {
 		flags.VisitAll(func(f *pflag.Flag) {
@@ -43,16 +31,13 @@ func NoTaskFlags(t T, c *cobra.Command) {
 
 // Keys compares the table of a command's keys in docs/reference/flags.md with the
 // command. With -rewrite it writes the table instead.
-func Keys(t T, c *cobra.Command, reloadable []string) {
+func Keys(t pagetest.T, c *cobra.Command, reloadable []string) {
 	t.Helper()
+	const page = "docs/reference/flags.md"
 	program := c.Name()
 	cli.NameAsInstalled(c)
-	page, err := os.ReadFile(reference(t, "flags.md"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	earlier, _, _ := strings.Cut(string(page), "\n## reparto-"+program+"\n")
-	compare(t, "flags.md", program, withoutRepeats(cli.ConfigTable(c, reloadable), earlier))
+	earlier, _, _ := strings.Cut(pagetest.Read(t, page), "\n## reparto-"+program+"\n")
+	pagetest.Compare(t, page, "keys:"+program, withoutRepeats(cli.ConfigTable(c, reloadable), earlier))
 }
 
 // withoutRepeats takes the rows that an earlier section of the page has out of a table, and names their keys below it.
@@ -71,40 +56,4 @@ func withoutRepeats(table, earlier string) string {
 		}
 	}
 	return table
-}
-
-// compare fails unless a page of docs/reference has the text between the marks of a program.
-// With -rewrite it writes the text there instead.
-func compare(t T, page, program, text string) {
-	t.Helper()
-	path := reference(t, page)
-	raw, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	opening, closing := "<!-- keys:"+program+" -->\n", "<!-- /keys -->"
-	before, rest, found := strings.Cut(string(raw), opening)
-	was, after, closed := strings.Cut(rest, closing)
-	if !found || !closed {
-		t.Fatalf("%s has no %s … %s", path, strings.TrimSpace(opening), closing)
-	}
-	switch {
-	case was == text:
-	case *rewrite:
-		if err := os.WriteFile(path, []byte(before+opening+text+closing+after), 0o644); err != nil {
-			t.Fatal(err)
-		}
-	default:
-		t.Fatalf("%s does not say what %s --help says; write it anew with: make flags", path, program)
-	}
-}
-
-// reference returns the path of a page in docs/reference.
-func reference(t T, page string) string {
-	t.Helper()
-	goMod, err := exec.Command("go", "env", "GOMOD").Output()
-	if err != nil {
-		t.Fatal(err)
-	}
-	return filepath.Join(filepath.Dir(string(goMod)), "docs", "reference", page)
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"reparto/internal/cli"
+	"reparto/internal/text/pagetest"
 )
 
 const (
@@ -18,10 +19,9 @@ const (
 	tableHead = "| flag | default | |\n|---|---|---|\n"
 )
 
-// Commands compares the page in docs/reference that has the name of root with the subcommands
-// of root and their flags. With -rewrite it writes the page instead. The flags named in
-// commonFlags are described once, at the top.
-func Commands(ctx context.Context, t T, root *cobra.Command, commonFlags []string) {
+// Commands compares docs/reference/client.md with the subcommands of root and their flags. With -rewrite it writes the
+// page instead. The flags named in commonFlags are described once, at the top.
+func Commands(ctx context.Context, t pagetest.T, root *cobra.Command, commonFlags []string) {
 	t.Helper()
 	// Run completes the tree: the forms of defaults, and the names of variables.
 	if code := cli.Run(ctx, root, []string{"--version"}, nil, io.Discard, io.Discard); code != cli.OK {
@@ -36,7 +36,7 @@ func Commands(ctx context.Context, t T, root *cobra.Command, commonFlags []strin
 	for _, c := range commands {
 		p.command(c)
 	}
-	compare(t, program+".md", program, p.text.String())
+	pagetest.Compare(t, "docs/reference/client.md", "keys:"+program, p.text.String())
 }
 
 // runnable returns the commands below c that --help lists and that are no mere groups.

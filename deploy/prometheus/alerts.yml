@@ -1,5 +1,6 @@
 # Alerts that need an operator. Each description says what to do. docs/reference/metrics.md
 # explains the metrics. To test the alerts: promtool test rules alerts_test.yml
+# docs/reference/problems.md names the alert of each problem; make appendix reads them from here.
 groups:
   - name: reparto
     rules:
@@ -17,7 +18,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: The store of {{ $labels.instance }} takes no new tasks
-          description: The log says why, most often a full disk, or a database that does not answer. Submitted tasks go on, and on a nearly full disk durable ones too. It goes on by itself when the store works again; docs/operate/durability.md has each failure of a disk, docs/operate/failover.md each one of a database.
+          description: The log says why, most often a full disk, or a database that does not answer. Submitted tasks go on, and on a nearly full disk durable ones too. It goes on by itself when the store works again; docs/operate/storage.md has each failure of a disk, docs/operate/cluster.md each one of a database.
 
       - alert: RepartoStalled
         expr: reparto_stalls > 0
@@ -41,7 +42,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: Stored data of {{ $labels.instance }} is damaged
-          description: The log names the file or the task, in lines of level error. What is not damaged is still served. Examine the disk, and restore a backup if what is lost matters, as docs/operate/durability.md says. It fires until the balancer is restarted.
+          description: The log names the file or the task, in lines of level error. What is not damaged is still served. Examine the disk, and restore a backup if what is lost matters, as docs/operate/storage.md says. It fires until the balancer is restarted.
 
       - alert: RepartoStoreSlow
         # Prometheus stores either the native histogram or the classic buckets.
@@ -75,7 +76,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} can't use its link, and exchanges no tasks with other balancers"
-          description: It runs its tasks only at its own workers. reparto nodes and the log say why. Repair RabbitMQ or PostgreSQL, or the way to it; the balancer connects again by itself. docs/operate/failover.md has each failure.
+          description: It runs its tasks only at its own workers. reparto nodes and the log say why. Repair RabbitMQ or PostgreSQL, or the way to it; the balancer connects again by itself. docs/operate/link.md has each failure.
 
       - alert: RepartoOldestTaskTooOld
         expr: reparto_oldest_queued_seconds > 300

@@ -205,7 +205,7 @@ tests:
           - exp_labels: {severity: warning, instance: a}
             exp_annotations:
               summary: a can't use its link, and exchanges no tasks with other balancers
-              description: It runs its tasks only at its own workers. reparto nodes and the log say why. Repair RabbitMQ or PostgreSQL, or the way to it; the balancer connects again by itself. docs/operate/failover.md has each failure.
+              description: It runs its tasks only at its own workers. reparto nodes and the log say why. Repair RabbitMQ or PostgreSQL, or the way to it; the balancer connects again by itself. docs/operate/link.md has each failure.
       - {eval_time: 14m, alertname: RepartoLinkDown}
 
   - name: a lasting stall, and a short one

@@ -8,7 +8,6 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
-	"os"
 	"regexp"
 	"slices"
 	"strings"
@@ -128,22 +127,5 @@ func TestProblems_EachKindOfTheTable_IsAtAllFiveReaders(t *testing.T) {
 				}
 			})
 		})
-	}
-}
-
-func TestProblems_EachKindOfTheTable_IsInTheManual(t *testing.T) {
-	page, err := os.ReadFile("../../docs/reference/problems.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	var documented, declared []string
-	for _, row := range regexp.MustCompile("(?m)^\\| `([a-z_-]+)` \\| `([a-z-]+)` \\| (\\w+) \\|").FindAllStringSubmatch(string(page), -1) {
-		documented = append(documented, strings.Join(row[1:], " "))
-	}
-	for _, row := range problem.Table {
-		declared = append(declared, fmt.Sprint(row.Kind, " ", row.Area, " ", row.Severity))
-	}
-	if !slices.Equal(documented, declared) {
-		t.Errorf("the manual has\n%q\nand the table\n%q", documented, declared)
 	}
 }

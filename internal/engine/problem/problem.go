@@ -10,7 +10,8 @@
 //	facts[0].Describe()
 //	b.Set(problem.Backlog) // it has ended
 //
-// A new kind needs a row in the table_*.go of its subject, a detector, and a translation in the console.
+// A new kind needs a row in the table_*.go of its subject, a detector, and a translation in the console. Then
+// "make appendix" adds it to the manual.
 package problem
 
 import (

@@ -23,6 +23,11 @@ type Row struct {
 	// for Pause.
 	LogAfter, Pause time.Duration
 
+	// Listed says when the problem is listed and when it ends, with the effect and the rough time. The constants of a
+	// heuristic are explained beside their code. "make appendix" copies the text to docs/reference/problems.md. It is
+	// Markdown, whose links begin at the root of the repository.
+	Listed string
+
 	// Message is that of the log line, and names no values. Text says the same with the values, and Remedy what to do.
 	// All three are templates; see Fill.
 	Message, Text, Remedy string

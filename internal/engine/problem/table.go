@@ -31,5 +31,4 @@ func ofSubject(name string) func(*Fact) []string {
 }
 
 // Table declares all kinds, in the order in which problems are listed. It must not be modified.
-// docs/reference/problems.md says when each kind begins and ends.
 var Table = slices.Concat(balancerRows, stallRows, poolRows, queueRows, workerRows, storeRows, blobRows)

@@ -31,12 +31,15 @@ const repairStore = "repair the store; the balancer tries again by itself"
 var stallRows = []Row{
 	{
 		Kind: Adoption, Area: StalledArea, Severity: Severe, Subject: "journal", LogAfter: reminder,
+		Listed:  "An adopted node journal can't be loaded.",
 		Message: "the tasks of another balancer still can't be adopted",
 		Text:    "the tasks of journal {{.subject}} can't be adopted: {{.error}}",
 		Remedy:  "{{if .shared_id}}wait for the submitted tasks, or end their calls{{else}}" + repairStore + "{{end}}",
 	},
 	{
 		Kind: Memory, Area: StalledArea, Severity: Severe,
+		Listed: "A node journal, or the further attempts of a function, wait for " +
+			"[memory](docs/operate/sizing.md#when-memory-is-full).",
 		Message: "tasks wait for memory",
 		Text: "{{if .function}}tasks of function {{.function}} wait, because the steps of its running ones fill the memory" +
 			"{{else if .error}}the tasks of balancer {{.balancer}} can't be read for adoption: {{.error}}" +
@@ -47,12 +50,15 @@ var stallRows = []Row{
 	},
 	{
 		Kind: Backlog, Area: StalledArea, Severity: Severe, LogAfter: reminder,
+		Listed:  "Cold tasks can't be read.",
 		Message: "waiting tasks still can't be read from the store",
 		Text:    "waiting tasks can't be read from the store: {{.error}}",
 		Remedy:  repairStore,
 	},
 	{
 		Kind: Home, Area: StalledArea, Severity: Severe,
+		Listed: "The [home](docs/operate/cluster.md#functions-with-a-home) of a function is missing, " +
+			"or does not answer.",
 		Message: "the home of a function accepts no tasks",
 		Text: `the home of function {{.function}} {{if eq .state "unheld"}}is held by no balancer` +
 			`{{else if eq .state "loading"}}is still being loaded{{else}}is at balancer {{.balancer}}, which ` +
@@ -64,6 +70,7 @@ var stallRows = []Row{
 	},
 	{
 		Kind: Payloads, Area: StalledArea, Severity: Severe, Delay: time.Second, LogAfter: reminder,
+		Listed:  "Payloads or inputs of tasks can't be read.",
 		Message: "payloads or inputs still can't be read",
 		Text:    "payloads or inputs of function {{.function}} can't be read: {{.error}}",
 		Remedy: "{{if .in_blob_store}}check the blob store and --blobs; the balancer tries again by itself{{else}}" +
@@ -71,36 +78,42 @@ var stallRows = []Row{
 	},
 	{
 		Kind: Dependencies, Area: StalledArea, Severity: Severe, Delay: time.Second, LogAfter: reminder,
+		Listed:  "The tasks that other tasks wait for can't be read.",
 		Message: "the dependencies of waiting tasks still can't be read",
 		Text:    "the dependencies of waiting tasks can't be read: {{.error}}",
 		Remedy:  repairStore,
 	},
 	{
 		Kind: Mail, Area: StalledArea, Severity: Severe, Delay: 500 * time.Millisecond,
+		Listed:  "The messages of other balancers can't be read.",
 		Message: "the messages of other balancers can't be read",
 		Text:    "the messages of other balancers can't be read: {{.error}}",
 		Remedy:  repairStore,
 	},
 	{
 		Kind: Runs, Area: StalledArea, Severity: Severe,
+		Listed:  "Runs back off, because there is no room for their steps or children.",
 		Message: "runs back off, because their steps or children are refused",
 		Text:    "runs of function {{.function}} back off, because their steps or children are refused: {{.error}}",
 		Remedy:  "raise that limit, or wait until other tasks have ended",
 	},
 	{
 		Kind: Relatives, Area: StalledArea, Severity: Severe, Delay: 5 * time.Second,
+		Listed:  "Dormant tasks can't be alerted to the end of a parent or child.",
 		Message: "parents, children or clean-ups can't learn that their relatives have ended",
 		Text:    "parents, children or clean-ups can't learn that their relatives have ended: {{.error}}",
 		Remedy:  "repair the store, or start the balancer that is missing; this one tries again by itself",
 	},
 	{
 		Kind: Link, Area: StalledArea, Severity: Severe, Subject: "balancers", Delay: 30 * time.Second,
+		Listed:  "A balancer has shared the store for 30 s, and is not on the store's link.",
 		Message: "balancers on this database are not on its link, so their tasks reach no worker of the others",
 		Text:    "balancers on this database are not on its link, so their tasks reach no worker of the others: {{.subject}}",
 		Remedy:  remedy.LinkAll,
 	},
 	{
 		Kind: Isolation, Area: StalledArea, Severity: Severe,
+		Listed:  "Tasks that may have caused crashes start one at a time.",
 		Message: "tasks wait in isolation after crashes",
 		Text: "tasks of function {{.function}} wait in isolation: their processes were lost several times, " +
 			"so they start one at a time, to show whether one of them is the cause",
@@ -108,12 +121,14 @@ var stallRows = []Row{
 	},
 	{
 		Kind: Restarts, Area: StalledArea, Severity: Severe,
+		Listed:  "The balancer keeps restarting before its workers have claimed their tasks.",
 		Message: "this balancer keeps restarting",
 		Text:    "this balancer keeps restarting, and after each start its running tasks wait for their workers again",
 		Remedy:  "find out why its process ends, or start another one, which will take the tasks over",
 	},
 	{
 		Kind: Notifications, Area: NotificationsArea, Severity: Severe, Scope: Shared,
+		Listed:  "A stuck listener has filled 1% of PostgreSQL's queue of notifications.",
 		Message: "PostgreSQL's queue of notifications is filling up, because a listener is stuck",
 		Text: "PostgreSQL's queue of notifications is {{.percent}}% full, because a listener is stuck; at 100%, " +
 			"balancers can't pass on tasks or change settings{{with .suspects}}; the listener may be {{.}}{{end}}",
@@ -121,6 +136,8 @@ var stallRows = []Row{
 	},
 	{
 		Kind: Outbox, Area: OutboxArea, Severity: Severe, Scope: Shared,
+		Listed: "A row is refused or has waited for 10 s, a session locks the outbox, or the relay fails. A " +
+			"balancer without `--outbox` lists only a row that has waited for 10 s while no other relay moves any.",
 		Message: `{{if eq .state "unrelayed"}}rows wait in the outbox, and no relay moves them{{else}}rows stay in the outbox{{end}}`,
 		Text: `{{if eq .state "unrelayed"}}rows wait in the outbox, and no relay moves them: the oldest, for the task {{.task_id}}, since {{.since}}` +
 			`{{else if eq .state "locked"}}session {{.session}} of the user {{.user}} locks the outbox` +
@@ -141,6 +158,7 @@ var stallRows = []Row{
 	},
 	{
 		Kind: DistantRows, Area: OutboxArea, Severity: Harmless, Scope: Shared, Pause: 24 * time.Hour,
+		Listed:  "Rows wait in the outbox, because their time is far ahead.",
 		Message: "rows wait in the outbox because their time is too far ahead",
 		Text:    "rows that wait in the outbox because their time is too far ahead: {{.count}}",
 		Remedy:  `none is needed, since they arrive before their time; "reparto-outbox discard --from URL ID" withdraws one`,

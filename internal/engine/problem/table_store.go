@@ -24,7 +24,9 @@ const KeptCure = "deploy the step with the option RepeatFailure in Go, decision=
 var storeRows = []Row{
 	{
 		Kind: CleanUpFailed, Area: TasksArea, Severity: Severe, Scope: SeenByAll, Subject: "task_id", LogAfter: reminder,
-		Pause:   time.Hour,
+		Pause: time.Hour,
+		Listed: "The store has a clean-up that has failed or expired in the last hour. A clean-up that was not " +
+			"needed is not listed.",
 		Message: "a clean-up has failed, so the work of its run may not be undone",
 		Text:    "the clean-up {{.name}} of task {{.parent_id}} has failed, so that task's work may not be undone",
 		Remedy:  "undo it by hand, or remove the cause and retry the clean-up. To see the cause",
@@ -32,6 +34,11 @@ var storeRows = []Row{
 	},
 	{
 		Kind: TasksFailed, Area: TasksArea, Severity: Severe, Scope: SeenByAll, LogAfter: reminder, Pause: time.Hour,
+		Listed: "The store has jobs that have failed or expired in the last hour. A job is no longer listed once " +
+			"you retry or delete it. Failed calls are not listed, since nobody can retry them. A child is listed " +
+			"only once its run has failed with `DEPENDENCY_FAILED`, so a timeout or a rejection that the parent " +
+			"handles is not. If the parent fails with an error of its own, the parent is listed. A detached child " +
+			"counts like any job.",
 		Message: "tasks that have failed or expired wait for a retry",
 		Text: `{{.function}}: {{with .failed}}{{.}} failed task{{if ne . "1"}}s{{end}}{{end}}{{if and .failed .expired}}, {{end}}` +
 			`{{with .expired}}{{.}} expired task{{if ne . "1"}}s{{end}}{{end}} in the last hour` +
@@ -47,6 +54,9 @@ var storeRows = []Row{
 	},
 	{
 		Kind: KeptFailure, Area: TasksArea, Severity: Minor, Scope: SeenByAll, Subject: "step", Pause: time.Hour,
+		Listed: "A task waits after an attempt that has only replayed the " +
+			"[kept failure](docs/guides/workflows.md#repeat-a-handled-failure) of a step. The balancer examines " +
+			"only a sample of the tasks, in the functions with the most retries.",
 		Message: "tasks retry or snooze, and only replay the kept failure of a step",
 		Text: "{{.function}}: tasks such as {{.task_id}} retry or snooze, and only replay the kept failure of " +
 			"{{.subject}}, which is not called again",
@@ -59,6 +69,7 @@ var storeRows = []Row{
 	},
 	{
 		Kind: Retrying, Area: TasksArea, Severity: Minor, Scope: SeenByAll, LogAfter: usualPause, Pause: time.Hour,
+		Listed:  "Tasks wait for another attempt, or for the next try of a step.",
 		Message: "tasks wait for another attempt",
 		Text:    "{{.function}}: tasks that wait for another try after a failure: {{.count}}",
 		Remedy:  "if the error does not pass by itself, remove its cause",
@@ -66,6 +77,7 @@ var storeRows = []Row{
 	{
 		Kind: ScheduleFailing, Area: SchedulesArea, Severity: Severe, Scope: SeenByAll, Subject: "schedule",
 		LogAfter: reminder, Pause: time.Hour,
+		Listed:  "A schedule is blocked, or its last task has failed, unless you have paused the schedule.",
 		Message: "a schedule is blocked, or its last run has failed",
 		Text: "{{.subject}}: {{with .blocked}}blocked ({{.}}){{end}}{{if and .blocked .failures}}; {{end}}" +
 			`{{with .failures}}the last {{if eq . "1"}}run{{else}}{{.}} runs{{end}} failed{{end}}` +
@@ -75,6 +87,7 @@ var storeRows = []Row{
 	},
 	{
 		Kind: ScheduleSkipping, Area: SchedulesArea, Severity: Minor, Scope: SeenByAll, Subject: "schedule", Pause: time.Hour,
+		Listed:  "A schedule has skipped runs in the last hour, unless you have paused the schedule.",
 		Message: "a schedule has skipped runs",
 		Text: `{{.subject}}: {{.count}} run{{if ne .count "1"}}s{{end}} skipped ({{if .error}}{{.error}}` +
 			`{{else if eq .reason "overlap"}}an earlier run had not ended{{else if eq .reason "late"}}the time was missed` +

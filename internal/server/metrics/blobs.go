@@ -7,10 +7,20 @@ import (
 )
 
 var (
-	blobTransfers = describe("blob_transfers_total", "Uploads and downloads of large payloads and results for which the balancer has signed URLs.", "direction")
-	blobBytes     = describe("blob_bytes_total", "Bytes of large payloads and results: by URL, or copied through the balancer for programs that can't use URLs.", "way")
-	blobDeleted   = describe("blobs_deleted_total", "Objects deleted from the blob store because they belonged to no task any more.")
-	blobFailures  = describe("blob_failures_total", "Objects that were missing or damaged, and failures of the blob store.", "reason")
+	blobTransfers = describe("blob_transfers_total",
+		"Transfers of large payloads and results for which the balancer has signed URLs, by direction: upload or "+
+			"download.",
+		"direction")
+	blobBytes = describe("blob_bytes_total",
+		"Bytes of large payloads and results that went by URL or in plain HTTP requests (upload, download), or in "+
+			"messages of the balancer (copied). If copied grows, some clients or workers can't use URLs: update them.",
+		"way")
+	blobDeleted = describe("blobs_deleted_total",
+		"Objects that were deleted from the blob store, because they belonged to no task any more.")
+	blobFailures = describe("blob_failures_total",
+		"Objects that were missing or damaged (missing), and requests for which the blob store was unavailable "+
+			"(unavailable).",
+		"reason")
 )
 
 // WatchBlobs adds the metrics of the blob store. Call it at most once.

@@ -29,10 +29,12 @@ func newCalls(registry prometheus.Registerer) *calls {
 		return prometheus.NewCounterVec(opts, append(more, labels...))
 	}
 	c := &calls{
-		started:  counter("started", "Calls that began."),
-		handled:  counter("handled", "Calls that ended, by code.", "grpc_code"),
-		received: counter("msg_received", "Messages that were received."),
-		sent:     counter("msg_sent", "Messages that were sent."),
+		started: counter("started", "Calls that began. Calls to the services of workers share the service _workers; "+
+			"the metrics of functions count them by method."),
+		handled: counter("handled", "Calls that ended, by code.", "grpc_code"),
+		received: counter("msg_received", "Messages that were received. A busy client in Go or TypeScript enqueues "+
+			"on EnqueueStream, where its requests count as messages."),
+		sent: counter("msg_sent", "Messages that were sent."),
 		seconds: prometheus.NewHistogramVec(prometheus.HistogramOpts{
 			Name: "grpc_server_handling_seconds", Help: "How long calls took.", Buckets: prometheus.DefBuckets,
 			NativeHistogramBucketFactor: nativeFactor, NativeHistogramMaxBucketNumber: nativeBuckets,

@@ -10,20 +10,39 @@ import (
 )
 
 var (
-	journals     = describe("journals", "Journals that this balancer holds.")
-	journalEpoch = describe("journal_epoch", "Epoch of each journal that this balancer holds.", "journal")
-	beatAge      = describe("beat_age_seconds", "Time since the shared store last confirmed that this balancer holds its journals.")
-	adoptions    = describe("adoptions_total", "Journals adopted from other balancers, by what had happened to these.", "reason")
-	isFenced     = describe("fenced", "1 after another balancer has adopted the tasks of this one, else 0.")
-	wentBack     = describe("store_went_back_total", "Times that the database had lost writes of this balancer, which then read its tasks again.")
-	connections  = describe("store_connections", "Open connections to the database.", "state")
-	connWait     = describe("store_connection_wait_seconds_total", "Time that reads waited for a connection to the database.")
+	journals = describe("journals",
+		"Node journals that this balancer holds. More than 1 means that it has adopted the tasks of other balancers.")
+	journalEpoch = describe("journal_epoch",
+		"The epoch of each node journal that this balancer holds. The epoch rises when a balancer takes the journal, "+
+			"and after a failed write.",
+		"journal")
+	beatAge = describe("beat_age_seconds",
+		"Time since the database last confirmed that this balancer holds its node journals, normally up to 2 s. At "+
+			"--lease, other balancers adopt its tasks.")
+	adoptions = describe("adoptions_total",
+		"Node journals that were adopted from other balancers. released: the other balancer stopped normally. silent: "+
+			"the other balancer died, hung, or did not reach the database; see its log.",
+		"reason")
+	isFenced = describe("fenced",
+		"1 after another balancer has adopted the tasks of this balancer, which then finishes its submitted tasks and "+
+			"exits.")
+	wentBack = describe("store_went_back_total",
+		"Times that the database had lost writes of this balancer, which then started again. See "+
+			"docs/operate/postgres.md#when-the-database-goes-back.")
+	connections = describe("store_connections",
+		"Open connections to the database, by state: busy or idle.", "state")
+	connWait = describe("store_connection_wait_seconds_total",
+		"Total time that reads have waited for a connection to the database. If the total grows by more than 1 s per "+
+			"second, raise --pg-connections.")
 )
 
 var (
-	linkUp      = describe("link_up", "1 while messages to other balancers pass through the link, else 0.")
+	linkUp = describe("link_up",
+		"1 while messages to other balancers pass through the link. At 0, the log and reparto nodes say why.")
 	linkPeers   = describe("link_peers", "Other balancers to which tasks can be handed over.")
-	linkIgnored = describe("link_messages_ignored_total", "Messages that came from another program, or that only newer versions know.")
+	linkIgnored = describe("link_messages_ignored_total",
+		"Messages that this balancer did not understand. If the count grows, another program writes to the exchange, "+
+			"or other balancers are newer: give the balancers a virtual host of their own, and update this balancer.")
 )
 
 // Link is the state of the exchange of tasks with other balancers.

@@ -12,49 +12,125 @@ import (
 // counts a function under it.
 const others = "_other"
 
+// describe declares the metric reparto_NAME. help is plain text that says what the metric means, what to do, and which
+// values its labels have. "make appendix" copies it to docs/reference/metrics.md.
 func describe(name, help string, labels ...string) *prometheus.Desc {
 	return prometheus.NewDesc("reparto_"+name, help, labels, nil)
 }
 
 var (
-	queued    = describe("queued_tasks", "Tasks that wait for a worker.", "function")
-	scheduled = describe("scheduled_tasks", "Tasks that wait for their time, or for the end of a backoff.", "function")
-	waiting   = describe("waiting_tasks", "Tasks that wait for other tasks. They are not among the scheduled ones.", "function")
-	running   = describe("running_tasks", "Tasks that a worker has.", "function")
-	demand    = describe("demand_slots", "Slots that the tasks could keep busy if there were enough workers.", "function")
-	oldest    = describe("oldest_queued_seconds", "How long the oldest queued task has waited.", "function")
-	submitted = describe("tasks_submitted_total", "Tasks accepted.", "function")
-	handed    = describe("tasks_handed_over_total", "Tasks that were handed over to other balancers.", "function")
-	returned  = describe("tasks_returned_total", "Handed over tasks that came back, because no worker there was free.", "function")
-	foreign   = describe("tasks_foreign_total", "Tasks of other balancers that ran at workers of this one.", "function")
-	retried   = describe("tasks_retried_total", "Attempts after the first that were given out.", "function")
-	attempts  = describe("attempts_total", "Attempts that were given to workers.", "function")
-	lost      = describe("attempts_lost_total", "Attempts that were lost with their worker.", "function")
-	finished  = describe("tasks_finished_total", "Tasks that have their outcome.", "function", "state")
-	unhandled = describe("tasks_unhandled_total", "Failed and expired tasks for which no parent answers.", "function", "state")
-	waited    = describe("dispatch_latency_seconds", "From when a task could run to when a worker was given it.", "function")
-	ran       = describe("run_seconds", "From when a worker was given a task to its answer.", "function")
+	queued = describe("queued_tasks",
+		"Tasks that wait for a worker. If the number keeps growing, the function has too few workers, or none: see "+
+			"reparto functions.",
+		"function")
+	scheduled = describe("scheduled_tasks",
+		"Tasks that wait for their start time, for the end of a backoff, or behind another task of their key. If "+
+			"there are many and you delay none, tasks are failing and being retried.",
+		"function")
+	waiting = describe("waiting_tasks",
+		"Tasks that wait for other tasks, by the option 'after'. They are not among the scheduled tasks.", "function")
+	running = describe("running_tasks", "Tasks that are assigned to a worker.", "function")
+	demand  = describe("demand_slots",
+		"Slots that this balancer's tasks could keep busy: running tasks, and queued tasks that no limit, pause or "+
+			"failing store holds back. The value is at least the mean use of the last one to two minutes, and at "+
+			"least 1 if a task ran in that time. Scale your workers by this metric.",
+		"function")
+	oldest = describe("oldest_queued_seconds",
+		"How long the oldest queued task has waited, without delays, sleeps and backoffs.", "function")
+	submitted = describe("tasks_submitted_total",
+		"Tasks that were accepted, whether submitted or enqueued.", "function")
+	handed = describe("tasks_handed_over_total",
+		"Tasks that were sent over the link to workers of other balancers. If these are most of your tasks, connect "+
+			"more workers to this balancer.",
+		"function")
+	returned = describe("tasks_returned_total",
+		"Tasks that were handed over and came back, because no worker of the other balancer was free after all.",
+		"function")
+	foreign = describe("tasks_foreign_total",
+		"Tasks of other balancers that came over the link, and were assigned to workers of this balancer.", "function")
+	retried = describe("tasks_retried_total",
+		"Attempts after the first: the worker was lost, the attempt timed out, the handler asked for a retry, or a "+
+			"step has backed off for more than a second.",
+		"function")
+	attempts = describe("attempts_total",
+		"Attempts that were assigned to workers. If the count stands still while tasks wait and none runs, no "+
+			"connected worker offers the function, or the function is paused.",
+		"function")
+	lost = describe("attempts_lost_total",
+		"Attempts that were lost with their worker. Their tasks run again, up to the limit of lost workers. Attempts "+
+			"that a stop of the balancer interrupts are not counted.",
+		"function")
+	finished = describe("tasks_finished_total",
+		"Tasks that have ended as SUCCEEDED, FAILED, CANCELLED or EXPIRED. If tasks expire, there are too few workers "+
+			"for their time limits. If tasks fail, see the workers' log and reparto list --state failed.",
+		"function", "state")
+	unhandled = describe("tasks_unhandled_total",
+		"The FAILED and EXPIRED tasks that need a person; alert on this metric. A child counts only if it is "+
+			"detached. Otherwise its parent handles the outcome, such as a question that has timed out, or fails and "+
+			"is counted itself.",
+		"function", "state")
+	waited = describe("dispatch_latency_seconds",
+		"Time from when a task could run until it was assigned to a worker.", "function")
+	ran = describe("run_seconds", "Time from the assignment of a task to the worker's answer.", "function")
 
-	keys       = describe("keys", "Keys that are in use.", "function")
-	limited    = describe("limited_tasks", "Queued tasks that wait for a limit of their function or their key.", "function")
-	superseded = describe("tasks_superseded_total", "Queued tasks that a newer task of their key replaced.", "function")
+	keys = describe("keys",
+		"Keys in use. At --max-function-keys, tasks with new keys are refused.", "function")
+	limited = describe("limited_tasks",
+		"Queued tasks that wait for a limit of their function or key. More workers do not help these tasks.",
+		"function")
+	superseded = describe("tasks_superseded_total",
+		"Waiting tasks that a newer task of their key has replaced, under keep-latest or key-debounce. They also "+
+			"count as CANCELLED.",
+		"function")
 
-	tasksRefused = describe("tasks_refused_total", "Tasks refused one by one, on streams and in batches.", "reason")
-	callsRefused = describe("calls_refused_total", "Calls refused, those of Submit among them.", "code", "reason")
+	tasksRefused = describe("tasks_refused_total",
+		"Tasks that were refused individually, on streams and in batches. QUEUE_FULL means that clients submit more "+
+			"than the workers can do. For RATE_LIMITED, TOO_MANY_KEYS and WOULD_MISS_DEADLINE, check the limits of "+
+			"the function.",
+		"reason")
+	callsRefused = describe("calls_refused_total",
+		"Requests that were refused, including Submit. UNAUTHENTICATED and PERMISSION_DENIED mean that a token or a "+
+			"right is missing. For RATE_LIMIT and other limits, check the limits of the caller. All invalid fields "+
+			"count under the reason INVALID_ARGUMENT.",
+		"code", "reason")
 
-	failingWorkers = describe("failing_workers", "Workers whose latest tasks of a function have all failed.")
-	workerFailing  = describe("worker_failing", "1 while a worker is failing for a function.", "worker_id", "function")
+	failingWorkers = describe("failing_workers",
+		"Workers that are failing for any function: their latest tasks have all failed, while other workers succeed.")
+	workerFailing = describe("worker_failing",
+		"1 while this worker is failing for this function; see the worker's log. There are at most 100 series.",
+		"worker_id", "function")
 
-	ended     = describe("worker_sessions_ended_total", "Sessions of workers that have ended, by reason.", "reason")
+	ended = describe("worker_sessions_ended_total",
+		"Sessions of workers that have ended, by the reason that the log line 'worker left' also has. left: the "+
+			"normal end; the worker closed its stream after draining, or while it had no task. drained: the same, "+
+			"after reparto drain or DrainWorker. broken: the worker or its machine died, the connection was cut, or "+
+			"the worker closed its stream with tasks and without draining. silent: no heartbeat came for three "+
+			"intervals, because the worker hangs, its machine is overloaded or down, or a proxy holds back the "+
+			"stream. not_reading: the worker read none of the sent data for --send-limit. replaced: another session "+
+			"used the same worker_id, because the worker reconnected before the balancer noticed its dead stream, or "+
+			"because two workers have one ID. refused: after the registration, the principal lost its right, the "+
+			"token expired, or the worker violated the protocol; the log line has the error. stopping: the balancer "+
+			"is stopping.",
+		"reason")
 	workers   = describe("workers", "Connected workers.")
-	slots     = describe("slots", "Slots of workers that are not leaving.")
-	freeSlots = describe("free_slots", "Of these, those without a task.")
-	heldBytes = describe("held_bytes", "Bytes of all tasks that wait or run.")
+	slots     = describe("slots", "Slots of all workers that are not disconnecting.")
+	freeSlots = describe("free_slots",
+		"Slots without a task, at workers that are not disconnecting. If the number stays at 0, more workers would "+
+			"help.")
+	heldBytes = describe("held_bytes", "Bytes of all queued and running tasks. The limit is --max-bytes.")
 	coldTasks = describe("cold_tasks", "Unfinished tasks that are only in the store.")
 	draining  = describe("draining", "1 while the balancer is stopping, else 0.")
-	storeUp   = describe("store_up", "1 while the store can be written to, else 0.")
-	textPeers = describe("text_peers", "Addresses that are connected and speak the text protocol.", "kind")
-	textTasks = describe("text_tasks_total", "Tasks that text clients submitted and that text workers answered.", "kind")
+	storeUp   = describe("store_up",
+		"1 while the store accepts new tasks. At 0, new durable tasks are refused, and stored tasks are not assigned "+
+			"either, unless the disk is only nearly full. The log has the cause.")
+	textPeers = describe("text_peers",
+		"Connected addresses that use the text protocol, at each adapter, by kind: client or worker. To list them, "+
+			"run reparto legacy.",
+		"kind")
+	textTasks = describe("text_tasks_total",
+		"Tasks that a text client has submitted, or a text worker has answered. Do not add up the values of several "+
+			"balancers: an adapter that moves to another balancer reports its total to both.",
+		"kind")
 )
 
 // collector reads the dispatcher and the border at each scrape.

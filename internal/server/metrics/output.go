@@ -7,10 +7,13 @@ import (
 )
 
 var (
-	outputItems   = describe("output_items_total", "Items of data, log lines and progress that were received.")
-	outputDropped = describe("output_dropped_total", "Of these, those that were dropped because memory or the store was full.")
-	outputBytes   = describe("output_bytes", "Bytes of the items in memory.")
-	outputReaders = describe("output_readers", "Open calls that read the output of a task.")
+	outputItems = describe("output_items_total",
+		"Items of output that were received: data, log lines and progress.")
+	outputDropped = describe("output_dropped_total",
+		"Items of output that were dropped, because --max-output-bytes was reached or the store was nearly full. "+
+			"Readers see them as skipped.")
+	outputBytes   = describe("output_bytes", "Bytes of the items of output in memory.")
+	outputReaders = describe("output_readers", "Open requests that read the output of a task.")
 )
 
 // WatchOutput adds the metrics of the tasks' output. Call it at most once.

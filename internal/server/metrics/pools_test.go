@@ -9,18 +9,11 @@ import (
 	"reparto/internal/engine/problem"
 )
 
-func TestPools_EachOutcome_IsDocumented(t *testing.T) {
-	page, err := os.ReadFile("../../../docs/reference/balancing.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	var labels []string
+func TestPools_EachOutcome_IsExplainedInTheHelp(t *testing.T) {
+	help := exported(t)["reparto_function_calls_total"].GetHelp()
 	for outcome := range len(dispatch.CallRates{}) {
-		labels = append(labels, dispatch.CallOutcome(outcome).String())
-	}
-	for _, label := range labels {
-		if !strings.Contains(string(page), "\n| `"+label+"` |") {
-			t.Errorf("balancing.md has no row for %s", label)
+		if label := dispatch.CallOutcome(outcome).String(); !strings.Contains(help, ". "+label+": ") {
+			t.Errorf("the help has no sentence for %s", label)
 		}
 	}
 }

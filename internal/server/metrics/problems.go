@@ -8,9 +8,17 @@ import (
 )
 
 var (
-	allProblems  = describe("problems", "Problems that the console and doctor now show.", "kind", "area", "severity")
-	stalls       = describe("stalls", "Reasons why the balancer can't make progress.", "kind")
-	poolProblems = describe("pool_problems", "Problems that the console and doctor now show for a function's workers.",
+	allProblems = describe("problems",
+		"How many problems of this kind the balancer has, up to 100. docs/reference/problems.md lists the kinds.",
+		"kind", "area", "severity")
+	stalls = describe("stalls",
+		"Reasons why the balancer can't make progress: the problems of the areas stalled and notifications. The "+
+			"console, reparto doctor and reparto explain give the details.",
+		"kind")
+	poolProblems = describe("pool_problems",
+		"1 while the function has this problem of the area pools. For the kind worker_failing and for the function "+
+			"_other, the value is the number of problems. The console and reparto doctor give the details and the "+
+			"remedy.",
 		"function", "kind")
 )
 

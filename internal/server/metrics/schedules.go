@@ -13,11 +13,26 @@ import (
 )
 
 var (
-	scheduleRuns     = describe("schedule_runs_total", "Tasks that this balancer has enqueued for a schedule.", "schedule")
-	scheduleSkipped  = describe("schedule_skipped_total", "Runs of a schedule that this balancer has skipped.", "schedule", "reason")
-	scheduleLateness = describe("schedule_lateness_seconds", "Time from the last tick, with its jitter, until this balancer enqueued its task.", "schedule")
-	scheduleNext     = describe("schedule_next_timestamp_seconds", "Time of the next tick, with its jitter; absent if there is none.", "schedule")
-	schedulePaused   = describe("schedule_paused", "1 if the schedule is paused, else 0.", "schedule")
+	scheduleRuns = describe("schedule_runs_total",
+		"Tasks that this balancer has enqueued for the schedule. With several balancers, add up their values.",
+		"schedule")
+	scheduleSkipped = describe("schedule_skipped_total",
+		"Runs of the schedule that this balancer has skipped: because of an overlap, because they were late, because "+
+			"the task exists or was refused, or because the schedule was stopped while they waited. With several "+
+			"balancers, add up their values.",
+		"schedule", "reason")
+	scheduleLateness = describe("schedule_lateness_seconds",
+		"Time from the last tick, with its jitter, until this balancer enqueued its task. The series _other has the "+
+			"highest lateness.",
+		"schedule")
+	scheduleNext = describe("schedule_next_timestamp_seconds",
+		"Time of the next tick, with its jitter; absent if there is none. If the time is in the past, the schedule is "+
+			"blocked. With several balancers, take the highest value: a balancer that does not step the schedule "+
+			"reads it only every 30 s. The series _other has the earliest tick.",
+		"schedule")
+	schedulePaused = describe("schedule_paused",
+		"1 if the schedule is paused, by hand or after failures. The series _other counts the paused schedules.",
+		"schedule")
 )
 
 // DefaultMaxSchedules is the default of how many schedules have series of their own.

@@ -7,10 +7,20 @@ import (
 )
 
 var (
-	textConnections = describe("text_connections", "Open connections at this balancer's text ports.", "kind")
-	textAccepted    = describe("text_connections_total", "Connections that this balancer's text ports have accepted.", "kind")
-	textMessages    = describe("text_messages_total", "Messages at this balancer's text ports.", "kind")
-	textFaults      = describe("text_faults_total", "Lines, tasks and connections that this balancer's text ports gave up.", "reason")
+	textConnections = describe("text_connections",
+		"Open connections at this balancer's own text ports, by kind: client or worker.", "kind")
+	textAccepted = describe("text_connections_total",
+		"Connections that this balancer's text ports have accepted, by kind: client or worker.", "kind")
+	textMessages = describe("text_messages_total",
+		"Messages at this balancer's text ports, by kind: registration, task, result, error (the results that are "+
+			"errors), assignment or answer.",
+		"kind")
+	textFaults = describe("text_faults_total",
+		"What this balancer's text ports gave up. Lines: malformed, stray (an answer to no assignment). Tasks: "+
+			"undelivered (the client had left), abandoned (the worker did not answer). Connections: refused (too "+
+			"many), overlong, slow (an incomplete line), blocked (the peer does not read), timed_out (a worker took "+
+			"too long).",
+		"reason")
 )
 
 // WatchText adds the metrics of the balancer's own text ports. Call it at most once.

@@ -29,7 +29,7 @@ type storedEntry struct {
 // list, so a dead pool stays a problem after a restart, and at a balancer that has never seen its workers.
 //
 // It uses the store only at the start, after a function has gained its first worker or lost its last one, and while a
-// dead pool is listed.
+// dead pool is listed. Each round of the Monitor wakes it, so the store has a change within usualInterval.
 type rosterKeeper struct {
 	balancer Balancer
 	due      chan struct{} // wakes run

@@ -12,6 +12,8 @@ import (
 
 // Listings have no attempts, so each example costs calls.
 const (
+	// maxRetriedFunctions is how many functions are searched for retries and kept failures. Those with the most
+	// retries come first.
 	maxRetriedFunctions = 16
 	maxCandidates       = 3
 	// firstBackoffPage is how many tasks are listed of a function that has had no retry yet. Most are only delayed.

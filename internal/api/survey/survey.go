@@ -18,7 +18,7 @@ import (
 // Window is the time in which a failure or a skipped run counts as recent.
 const Window = time.Hour
 
-// Limits of each part of a survey.
+// Limits of each part of a survey. So it reads up to 3,000 each of failed tasks, expired tasks and schedules.
 const (
 	pageSize   = 1000
 	maxPages   = 3

@@ -157,7 +157,7 @@ func (p *Pools) factsOf(now time.Time, f *function) PoolFacts {
 	if f.isOverloaded(now) {
 		facts.Overloaded = new(t.overload)
 	}
-	if t.tooManySlots.isOn(now) && f.running > busyWorker {
+	if t.tooManySlots.isOn(now) && f.running > busyWorker { // with fewer, no call waits inside a worker
 		facts.TooManySlots = new(t.slots)
 	}
 	if t.maxWait.isOn(now) {

@@ -110,7 +110,9 @@ func (t *poolTroubles) refusedByLimit(now time.Time) {
 
 func (f *function) isUnserved() bool { return f.paused || f.ring.Active() == 0 || f.lacksRelay() }
 
-// isOverloaded reports whether an overload has cost calls lately, and nothing shows that it is over.
+// isOverloaded reports whether an overload has cost calls lately, and nothing shows that it is over. The overload is
+// over once the function has the advised MaxWait. It is also over if few calls time out, and the longest wait in the
+// queue is at most a quarter of the wait of the latest call that started too late.
 func (f *function) isOverloaded(now time.Time) bool {
 	t := &f.pool.troubles
 	isCured := f.maxWait() > 0 && f.maxWait() <= t.overload.MaxWait
@@ -120,7 +122,9 @@ func (f *function) isOverloaded(now time.Time) bool {
 	return t.hasTimeouts(now) || f.queue.longestWait(now) > t.overload.Waited/4
 }
 
-// hasTimeouts reports whether many of the latest calls have timed out.
+// hasTimeouts reports whether many of the latest calls have timed out. That begins when over a fifth have, and at
+// least eight; see wasteScore. It ends with its episode, or when the score has halved, which takes 16 calls without a
+// timeout.
 func (t *poolTroubles) hasTimeouts(now time.Time) bool {
 	return t.timeouts.isOn(now) && t.timeoutScore > wasteToBegin/2
 }

@@ -19,7 +19,9 @@ import (
 // Owner, Key, IDPrefix and ParentID are pointers, as in Key: new(tenant). Each call refuses a pointer to an empty
 // string, so a tenant's missing name never selects the tasks of all tenants.
 type Filter struct {
-	State    State
+	// State is the state that the task is in now.
+	State State
+	// Function is the name of the task's function.
 	Function string
 	// Owner is the principal that enqueued the task.
 	Owner *string

@@ -42,6 +42,7 @@ func (c *Client) ListBy(ctx context.Context, f Filter, order Order) iter.Seq2[Ta
 
 // PageOptions select a page of a listing.
 type PageOptions struct {
+	// Order is the order of the listing. Empty: ByID.
 	Order Order
 	// Size is the largest number of tasks, up to 1,000. 0: 100.
 	Size int

@@ -80,7 +80,8 @@ func WithMaxInFlight(n int) Option { return func(c *options) { c.maxInFlight = n
 
 // WithLog sets the logger. It gets a line when a connection is made or lost, and when
 // Wait retries. It also gets a warning for a call that succeeds but will not do what it appears
-// to; see docs/reference/go.md. Default: slog.Default() gets the warnings, and nothing else.
+// to; see docs/reference/sdks.md. Default: slog.Default() gets the warnings, and nothing else. The client of an
+// embedded balancer writes to that balancer's log, and a handler's client to the log of its worker.
 func WithLog(log *slog.Logger) Option { return func(c *options) { c.log, c.warnings = log, log } }
 
 func collect(opts []Option) (options, error) {

@@ -56,6 +56,8 @@ func (c *Client) Stream(ctx context.Context, t Task) *Stream {
 // The answer is whole only if the loop ends without an error. An error is the loop's last item, and is one of those
 // of Submit. Its reason is STREAM_BROKEN if pieces are missing or the connection broke after the first one.
 // A Stream can be read once: a second loop gets an error.
+//
+// A piece may end in the middle of a character, if the handler cuts text there.
 func (s *Stream) Pieces() iter.Seq2[[]byte, error] {
 	return func(yield func([]byte, error) bool) {
 		if s.state != streamUnread {

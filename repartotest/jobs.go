@@ -13,7 +13,8 @@ import (
 	"reparto/worker/typed"
 )
 
-// Enqueued returns the arguments of all tasks of a job, the oldest first, whether they have run or not.
+// Enqueued returns the arguments of all tasks of a job, the oldest first, whether they have run or not. For a job
+// with a result, pass its field Job.
 func Enqueued[In any](ctx context.Context, b *Balancer, job typed.Job[In]) []In {
 	b.t.Helper()
 	c := b.Client()

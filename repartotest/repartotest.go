@@ -50,6 +50,8 @@ type Balancer struct {
 // in memory until the test ends.
 //
 // Inside testing/synctest, the balancer follows the test's clock: time.Sleep lets schedules, backoffs and sleeps pass.
+// A simulated day takes about two seconds. That clock begins at midnight UTC on 1 January 2000, and stands still while
+// a goroutine waits for the network. So use Client and Work, which connect in memory there, and don't call Address.
 func Start(t TB) *Balancer {
 	t.Helper()
 	d, err := dispatch.Open(dispatch.Options{Store: memory.New(), StoreName: "memory:"})

@@ -38,7 +38,8 @@ type ChildTask struct {
 	// OmitResult keeps the child's result out of the parent, which gets its state and failure, but an empty result.
 	OmitResult bool
 	// Unique keeps the child from starting while another task holds this value. The start then fails with the reason
-	// KEY_IN_USE; if the handler returns that error, it runs again later.
+	// KEY_IN_USE; if the handler returns that error, it runs again later. UniqueUntilStart frees the value when the
+	// child starts.
 	Unique           string
 	UniqueUntilStart bool
 }

@@ -36,7 +36,8 @@ type StepOptions struct {
 	// collects errors. false: once the handler has begun something after the failure, only an operator repeats the
 	// step; see client.RetryOptions.
 	RepeatFailure bool
-	// Decision exempts the step from Options.RepeatFailures, as a saga or a fallback needs.
+	// Decision exempts the step from Options.RepeatFailures, as a saga or a fallback needs. The step is then repeated
+	// only by an operator, once the handler has gone on after its failure.
 	Decision bool
 }
 

@@ -28,8 +28,7 @@ type StepError = steps.Error
 //
 //	price, err := worker.Step(ctx, "price", func(ctx context.Context) (int, error) { return quote(ctx, order) })
 //
-// The value is saved as JSON, and Step returns what that decodes to, also the first time. The worker
-// warns once if that differs, as with an unexported field. f runs again if the worker dies before saving.
+// The value is saved as JSON. f runs again if the worker dies before saving.
 //
 // If a T can hold a struct with only unexported fields, f is not called, and the attempt fails as described next.
 //
@@ -39,14 +38,39 @@ type StepError = steps.Error
 // An error of f is returned, and the name stays free. If the handler goes on to begin something, later passes and
 // retries get that error again; see StepOptions.RepeatFailure. Otherwise a retry calls f again. In another process the
 // error is a copy, which satisfies errors.Is and errors.As, but not == or a type switch; see Options.Errors. A panic
-// is treated like an error. docs/reference/passes.md has the rules.
-//
-// If ctx is cancelled with the error of another call, as by an errgroup, f's context ends 10 s later, so
-// that f can finish.
+// is treated like an error. docs/guides/workflows.md has the rules.
 //
 // A name has 1 to 128 bytes. A handler uses it once, for a step, a sleep, a receive or a child; the
 // order of these calls may change between its runs. They may be concurrent. Calls inside f must use its
 // context. StepWith also gives a step tries and a timeout.
+//
+// # Values of steps
+//
+// A step returns what its JSON decodes to, also the first time. So use exported fields and concrete types. The worker
+// warns once of a value that changes: an unexported field, an int inside an any, a time that loses its named zone. A
+// number inside an any comes back as a float64; if that would change its digits, as an int64, a uint64 or a
+// json.Number.
+//
+// A deploy may add fields to a saved struct or remove some. Doing both looks like a renamed field, so the value is
+// unreadable, and the attempt fails with STEP_VALUE_INVALID. To rename a field, keep its name in the json tag.
+//
+// # Goroutines
+//
+// Steps, children and waits may run in an errgroup or any other goroutines, also inside a step. Give each operation the
+// context of the function that makes it. If a step hands a wait to a goroutine that it has not started, and without its
+// context, the task keeps its slot during that wait.
+//
+//   - A wait blocks while steps run, and only then returns ErrSuspended.
+//   - If the handler returns the error of an operation together with ErrSuspended, as errors.Join may, the failure
+//     counts.
+//   - When one branch of an errgroup fails, the group cancels the context of the others. That could cut off a step
+//     between its effect and its save. So if a step or a wait has failed, the other running steps see that cancellation
+//     only 10 s later. Any other cancellation, and a deadline, reaches them at once.
+//   - Waits return in the order in which they have ended, and later passes get all outcomes in the same order. Yet if
+//     two goroutines finish within about a millisecond, the scheduler decides which one a select sees first. To choose
+//     among children use WaitAny, and among signals ReceiveAny.
+//   - A deferred operation that runs because of a suspension gets ErrSuspended, and does its work when the handler
+//     really ends.
 func Step[T any](ctx context.Context, name string, f func(context.Context) (T, error)) (T, error) {
 	return StepWith(ctx, name, StepOptions{}, f)
 }

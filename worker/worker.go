@@ -82,6 +82,10 @@ type Task struct {
 // way to survive os.Exit, a fatal error of the runtime such as a stack overflow, or a panic in a
 // goroutine that the handler started: recover in such goroutines, or run the task in a process
 // of its own.
+//
+// A plain error fails the task at once, with reason HANDLER_ERROR, unless the handler is that of a job. The failure has
+// the error's type, such as *fs.PathError; see WithErrorType. If the signal that stops the worker also ends a program
+// of the handler, return an error that wraps the *exec.ExitError: the task is then given back.
 type Handler func(ctx context.Context, t Task) ([]byte, error)
 
 // Handlers maps function names to their handlers. A name is [A-Za-z0-9._/-]{1,128} and

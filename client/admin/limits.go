@@ -23,13 +23,16 @@ type FunctionLimits struct {
 	// key count as one more key.
 	KeyMaxRunning int  `json:"key_max_running"`
 	KeyRate       Rate `json:"key_rate"`
-	// KeyWeights has at most 100 entries. Other keys have the weight 1.
+	// KeyWeights gives some keys more turns. It has at most 100 entries. Other keys have the weight 1.
 	KeyWeights []KeyWeight `json:"key_weights"`
-	OnLimit    OnLimit     `json:"on_limit"`
-	Admit      Admit       `json:"admit"`
-	Scope      Scope       `json:"scope"`
-	// KeyOrder and KeyDebounce imply ScopeCluster. They exclude each other, and KeepLatest. With
-	// either, one task of a key runs at a time.
+	// OnLimit is what happens to a new task that can't run at once. Default: Wait.
+	OnLimit OnLimit `json:"on_limit"`
+	// Admit selects the new tasks that the balancer accepts. Default: AdmitAll.
+	Admit Admit `json:"admit"`
+	// Scope is where the limits hold: by default at each balancer. In a cluster, KeepLatest needs a scope.
+	Scope Scope `json:"scope"`
+	// KeyOrder is the order in which the tasks of one key run. KeyOrder and KeyDebounce imply ScopeCluster. They
+	// exclude each other, KeepLatest and KeepFirst. With either, one task of a key runs at a time.
 	KeyOrder KeyOrder `json:"key_order"`
 	// KeyDebounce (1 ms to 24 h) delays each new task, which cancels the tasks of its key that
 	// have never started, with the reason SUPERSEDED. Constant traffic postpones the run of a key
@@ -46,7 +49,7 @@ type FunctionLimits struct {
 	DefaultRetention      time.Duration `json:"default_retention,omitzero"`
 	// KeyDebounceMax is from KeyDebounce to 240 h. 0: ten times KeyDebounce.
 	KeyDebounceMax time.Duration `json:"key_debounce_max,omitzero"`
-	// Balance chooses the worker for a task, once the limits above have let it start.
+	// Balance chooses the worker for a task, once the limits above have let it start. Default: RoundRobin.
 	Balance Balance `json:"balance,omitzero"`
 	// MaxWait (1 ms to 24 h) ends a submitted task that has waited for so long without an attempt. Its
 	// error has the reason TASK_EXPIRED and a RetryAfter. Enqueued tasks wait on.
@@ -59,6 +62,7 @@ type FunctionLimits struct {
 
 // Rate allows Count attempts (1 to 1,000,000) in each Per (1 ms to 24 h), evenly spaced.
 type Rate struct {
+	// Count is how many attempts may begin in each Per.
 	Count int           `json:"count"`
 	Per   time.Duration `json:"per"`
 	// Burst is how many attempts may begin at once after a pause, at most 1,000,000. 0: one
@@ -71,7 +75,8 @@ type KeyWeight struct {
 	// Pattern is a key, or the beginning of keys followed by *. A key's own entry counts, or
 	// else the longest pattern that matches.
 	Pattern string `json:"pattern"`
-	Weight  int    `json:"weight"`
+	// Weight is the number of turns.
+	Weight int `json:"weight"`
 }
 
 // OnLimit is what happens to a new task that can't run at once.

@@ -52,13 +52,15 @@ func (o *KeyOrder) UnmarshalText(text []byte) error {
 // KeyMaxRunning limits the running attempts of each key that matches Pattern; see KeyWeight. With
 // the MaxRunning 0, these keys have no limit.
 type KeyMaxRunning struct {
-	Pattern    string `json:"pattern"`
-	MaxRunning int    `json:"max_running"`
+	Pattern string `json:"pattern"`
+	// MaxRunning is the limit of each of these keys.
+	MaxRunning int `json:"max_running"`
 }
 
 // KeyRate limits the rate of each key that matches Pattern; see KeyWeight. With the zero Rate,
 // these keys have no limit.
 type KeyRate struct {
 	Pattern string `json:"pattern"`
-	Rate    Rate   `json:"rate"`
+	// Rate is the limit of each of these keys.
+	Rate Rate `json:"rate"`
 }

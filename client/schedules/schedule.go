@@ -8,7 +8,8 @@ import (
 
 // Schedule defines a schedule. It needs ID, Task.Function, and Cron or Every.
 type Schedule struct {
-	// ID is [A-Za-z0-9._:-]{1,96}. The task of a tick has the ID ID@2026-12-01T02:30:00Z.
+	// ID is [A-Za-z0-9._:-]{1,96}. The task of a tick has the ID ID@2026-12-01T02:30:00Z. The method Schedule of a
+	// definition takes the function's name by default, so a second schedule of one job needs an ID.
 	ID string `json:"schedule_id"`
 	// Cron has up to 16 expressions, such as "30 2 * * mon-fri" or "@daily". A time of day that
 	// daylight saving skips occurs at the end of the gap, and one that it repeats occurs once.
@@ -27,14 +28,16 @@ type Schedule struct {
 	FromStart bool `json:"from_start,omitzero"`
 	// Jitter delays each run by less than this time, and never up to the next tick.
 	Jitter time.Duration `json:"jitter"`
-	Task   Task          `json:"task"`
-	// Overlap is Skip by default.
+	// Task is the task of each run. The method Schedule of a definition fills in its function and its payload.
+	Task Task `json:"task"`
+	// Overlap decides about a new run while an earlier one has no outcome. Empty: Skip.
 	Overlap Overlap `json:"overlap"`
-	// CatchUp is CatchUpLast by default. Ticks that are older than CatchUpWindow never run: 1 s
-	// to 366 days; 0: 24 h.
+	// CatchUp decides which missed ticks still run. Empty: CatchUpLast. Ticks that are older than CatchUpWindow never
+	// run: 1 s to 366 days; 0: 24 h.
 	CatchUp       CatchUp       `json:"catch_up"`
 	CatchUpWindow time.Duration `json:"catch_up_window"`
-	Paused        bool          `json:"paused"`
+	// Paused keeps the schedule from having ticks until it is resumed.
+	Paused bool `json:"paused"`
 	// Resume makes Put end a pause, unless Paused is set. Otherwise a paused schedule stays so, with its note, and
 	// a deploy does not undo what an operator did. It is never set in Info.
 	Resume bool `json:"resume,omitzero"`

@@ -37,6 +37,8 @@ import (
 // such tasks are merged like Options, as are those for a child. The methods block and fail as those of
 // client.Client do. They also fail if the task names another function or has a payload, if the payload
 // can't be encoded, or if the result can't be decoded.
+//
+// The errors of its handler, also those of steps, are final without a worker.RetryPolicy, whatever MaxAttempts is.
 type Function[In, Out any] struct {
 	name     string
 	defaults Defaults

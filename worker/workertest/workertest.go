@@ -8,6 +8,14 @@
 // failure, use a Run.
 //
 // client.FromContext returns nil for such a context: test a handler that enqueues with repartotest.
+//
+// # Tests
+//
+// workertest.Context records a handler's output. workertest.Run tests a workflow, and has methods for signals, time,
+// clean-ups and retries. For a typed definition such as Onboard, pass its handler to the method Call, with the payload
+// as JSON:
+//
+//	result, err := run.Call(ctx, Onboard.Handlers(onboard)[Onboard.Name()], worker.Task{Payload: payload})
 package workertest
 
 import (

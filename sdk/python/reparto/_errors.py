@@ -154,6 +154,9 @@ class Fail(Exception):
 
     The client gets `TaskFailed` with this message and reason. By convention a reason is in
     capitals. The SDK cuts the reason at 128 bytes and the message at 8 KiB.
+
+    Args:
+        reason: The reason of the failure, by which clients and operators tell failures apart.
     """
 
     reason = "HANDLER_ERROR"  # for a subclass with its own constructor
@@ -201,6 +204,10 @@ class Retry(Exception):
 
     That attempt begins `after` this time, or by default after the balancer's backoff. If the
     task has no attempts left, it fails as with `Fail`.
+
+    Args:
+        after: The wait before the next attempt. 0: the task's backoff.
+        reason: As for `Fail`.
     """
 
     after: float = 0  # for a subclass with its own constructor

@@ -43,7 +43,13 @@ _NO_SCOPE = cast("Literal['balancer']", _Unchosen("balancer"))
 @_keywords.checked
 @dataclass(frozen=True)
 class Rate:
-    """`count` starts in each `per`, evenly spaced. After a pause, `burst` may start at once."""
+    """`count` starts in each `per`, evenly spaced. After a pause, `burst` may start at once.
+
+    Attributes:
+        count: 1 to 1,000,000.
+        per: 1 ms to 24 h.
+        burst: Up to 1,000,000. 0: one more than the rate allows in 100 ms.
+    """
 
     count: int
     per: Duration = 1
@@ -59,22 +65,29 @@ class Limits:
     0 and None mean no limit. A pattern is a key, or a prefix and `*`. `Client.get_limits` returns
     durations as `timedelta`.
 
+    A function can have only one of a strict `key_order`, a `key_debounce`, "keep-latest" and
+    "keep-first". A mapping has at most 100 patterns. `Client.update_limits` refuses a value from
+    `dataclasses.replace`, unless the original is from `Client.get_limits`.
+
     Attributes:
         max_running, key_max_running: How many tasks run at a time, in all and for each key.
         rate, key_rate: How often a task starts, in all and for each key.
         key_max_running_for, key_rate_for: By pattern, what replaces the limit for some keys.
-        key_weights: By pattern, the turns of a key for each turn of an ordinary one.
+        key_weights: By pattern, the turns of a key for each turn of an ordinary one, 1 to
+            1,000.
         on_limit: What happens to a new task that can't run at once.
         admit: Whether to refuse a task that is predicted to miss its deadline.
         scope: Whether the limits hold at each balancer, or for all on a store together.
             In a cluster, "keep-latest" needs one.
         key_order: With "strict", the tasks of a key run one after another.
-        key_debounce, key_debounce_max: Only the last task of a key's burst runs, after this time.
+        key_debounce, key_debounce_max: Only the last task of a key's burst runs, after the
+            first of these times. Constant traffic postpones the run by at most the second, by
+            default ten times the first.
         default_max_attempts, default_attempt_timeout, default_retention: For tasks without them.
         balance: Which free worker gets a task: each in turn, the one with the smallest share of
             its slots in use, or the same one for all tasks of a key.
-        max_wait: A call that has not started after this time raises NoVerdict with the reason
-            TASK_EXPIRED. Jobs wait on.
+        max_wait: A call that has not started after this time (1 ms to 24 h) raises NoVerdict
+            with the reason TASK_EXPIRED. Jobs wait on.
     """
 
     max_running: int = 0

@@ -49,13 +49,23 @@ async def run_agent(
 
     Args:
         name: The names of the steps begin with it. It must be new in the task, and short.
-        stream: Emit the model's text as the task's output, once no guardrail can block it.
+        stream: Emit the model's text, but not its reasoning, as the task's output, once no
+            guardrail can block it. With False, the model is asked without streaming, and nothing is
+            emitted. Set that for a server whose streams end without a sign that they are whole, or
+            you pay for each reply twice. A model that wraps others, or whose class overrides only
+            `get_response`, may redact there. So it is asked without streaming, and its text is
+            emitted whole.
         stall_timeout: A stream without an event for so long counts as broken.
-        model_step: Changes the options of each request. By default it has 6 attempts, for the
-            errors of a connection and the statuses 408, 409, 429 and 5xx.
-        approvals: The function of the manual tasks for tools that need approval. The answer
-            "yes" or true approves, and any other outcome rejects.
-        approval_timeout: Their time to live.
+        model_step: Changes the options of each request's step. Its tries replace the client's
+            `max_retries`; use it also in place of `retry` and `timeout` of `ModelSettings`. By
+            default it has 6 attempts, for the errors of a connection and the statuses 408, 409, 429
+            and 5xx, but not for a used-up quota or a context that is too long. `Retry-After`
+            replaces the backoff, up to an hour.
+        approvals: The function of the manual tasks for tools that need approval. Their question
+            is JSON with the `tool` and its `arguments`. The answer "yes" or true approves, and any
+            other outcome rejects.
+        approval_timeout: The time to live of those tasks; by default the balancer's. A timeout
+            counts as a rejection.
         **options: Those of `Runner.run`, except `session`.
     """
     refusals.check_options(input, options)
@@ -87,7 +97,7 @@ def child_tool(
     Args:
         function: The function of the children, after which the tool is named.
         arguments: A dataclass or a model of Pydantic. The payload is its JSON.
-        needs_approval: As in `function_tool`.
+        needs_approval: Whether a call needs an approval first, as in `function_tool`.
         **options: As in `Context.start`.
     """
     adapter = pydantic.TypeAdapter(arguments)  # type: ignore[attr-defined]  # Debian has Pydantic 1

@@ -27,6 +27,10 @@ const transports = new WeakMap<Client, Transport>();
  * Each has the statuses, metadata and deadline of a plain call, and starts at most once. Streaming methods make plain
  * calls. So does any unary call that would not be the same on the stream, or that finds no stream open, such as the
  * first. Closing the client ends all calls.
+ *
+ * Plain calls use a second connection, with the client's address, TLS and token. Errors are Connect's own, and a
+ * broken connection gives UNAVAILABLE. The transport has no interceptors, and the client's `beforeSend` and `tracing`
+ * do not see its calls. Pass metadata as the `headers` of a call.
  */
 export function createTransport(client: Client): Transport {
   if (!transports.has(client)) transports.set(client, sharedTransport(client));

@@ -21,7 +21,7 @@ import { acceptingSerialized, StubCall, timedOut } from "./stubs/grpc-js-call.js
 import { SharedCalls } from "./stubs/shared-calls.js";
 
 export interface StubOptions {
-  /** They run for each call, on the stream or not. */
+  /** Those of `@grpc/grpc-js`. They run for each call, on the stream or not. */
   interceptors?: Interceptor[];
 }
 
@@ -36,6 +36,10 @@ const checkNames = onlyNames<StubOptions>("createStub", { interceptors: true });
  *
  * Plain calls use a channel with the client's address, TLS and token, which the stub's `close` ends. A unary call with
  * the option `credentials`, `host` or `parent` ends with INVALID_ARGUMENT.
+ *
+ * Errors are those of `@grpc/grpc-js`, which must be 1.14 or later, and a broken connection gives UNAVAILABLE. The
+ * client's `beforeSend` and `tracing` do not see the calls. For TLS to an IP address, the client needs
+ * `tls.servername`.
  */
 export function createStub<T extends Stub>(
   Class: new (address: string, credentials: ChannelCredentials, options?: ClientOptions) => T,

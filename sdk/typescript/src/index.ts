@@ -38,6 +38,14 @@ const checkNames = onlyNames<ClientOptions>(
 /**
  * Returns a client for the balancer's HTTP port. It connects with the first call, and throws if an
  * option is invalid. For a page of another origin, start the balancer with `--http-origin`.
+ *
+ * ## In a browser
+ *
+ * `@reparto/sdk` has a client with the same methods as that for Node, for the balancer's HTTP port. Prefer `run`:
+ * here `submit` reports every network error as `TaskFateUnknown`. A missing `--http-origin` also looks like a lost
+ * network, so `run` warns and keeps trying.
+ *
+ * Each open `stream` takes one of the browser's six connections, unless the browser speaks HTTP/2 to the balancer.
  */
 export function createClient(options: ClientOptions): Client {
   // With baseUrl, a balancer is for a worker that shares the object.

@@ -21,6 +21,18 @@ const SUSPECT_DEPTH = 64;
  * becomes 0, and symbol keys and `undefined` properties are left out. To get a Date again, use a parser such as
  * `z.coerce.date()`. Half of a surrogate pair arrives unchanged in JSON, and as U+FFFD in plain text, `metadata`
  * and `key`.
+ *
+ * ## Large integers
+ *
+ * The method `json()` of a task or a result returns an integer as a `bigint` if a number would print other digits, as
+ * for most integers above 2^53. All other numbers are numbers. The SDK writes a `bigint` as a JSON integer with all
+ * its digits, so an ID from Go or Python passes unchanged.
+ *
+ * So a field with 64-bit IDs has the type `number | bigint`. `String(id)` always has the digits that were sent, and
+ * `z.coerce.string()` is a schema for it. For a `bigint`, write `BigInt(String(id))`: `BigInt(id)` and
+ * `z.coerce.bigint()` change the last digits of a number above 2^53. `JSON.stringify` throws for a `bigint`; use the
+ * SDK's `json(value)`. An agent's model and a chat's page get a `bigint` as a string of its digits, as from the
+ * result of a tool.
  */
 export function json(value: unknown): string {
   return jsonOf(handlerScope.logger() ? "result" : "payload", value);

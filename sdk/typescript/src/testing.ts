@@ -31,11 +31,14 @@ export type { RecordedTask } from "./fake/recorded.js";
 
 const START_MS = 60_000;
 
+/** The third argument of `call`: what the handler finds in its task and its context. */
 type Overrides = Partial<
   Omit<WorkerContext, "deadline" | "emit" | "log" | "suspended"> &
     Pick<Task, "id" | "function" | "attempt" | "lastAttempt" | "metadata" | "key" | "priority" | "owner">
 > & {
+  /** When the task was stored. Default: none, as for a submitted task. */
   enqueuedAt?: Time;
+  /** The context's deadline. Default: in 5 minutes. */
   deadline?: Time;
   /** Gets what the handler emits. */
   emit?: (value: string | Uint8Array) => unknown;
@@ -157,7 +160,10 @@ export interface BalancerOptions {
    * `@reparto/bin-all`, or `reparto-balancer` on the PATH.
    */
   binary?: string;
-  /** Further flags, which override the defaults. */
+  /**
+   * Further flags, which override the defaults: free ports, and a store in memory. The balancer ignores your
+   * `REPARTO_` variables, but gets all others, such as `OTEL_EXPORTER_OTLP_ENDPOINT`.
+   */
   args?: string[];
 }
 
@@ -173,6 +179,22 @@ export interface TestBalancer extends AsyncDisposable {
 /**
  * Starts a real balancer on free ports, with its store in memory. Resolves when it listens. Rejects
  * with its log if it exits or is not ready within a minute.
+ *
+ * ## Close with `await using`
+ *
+ * At the end of the block, `await using` closes a client or a fake, and stops a worker or a test balancer:
+ *
+ * ```ts
+ * import { createClient, Worker } from "@reparto/sdk/node";
+ * import { startBalancer } from "@reparto/sdk/testing";
+ *
+ * await using balancer = await startBalancer();
+ * await using client = createClient({ balancer: balancer.grpc });
+ * await using worker = new Worker({ balancer: balancer.grpc });
+ *
+ * void worker.task("greet", (task) => `Hello, ${task.text()}`).run();
+ * console.log((await client.submit("greet", "Ada")).text()); // Hello, Ada
+ * ```
  */
 export async function startBalancer(options: BalancerOptions = {}): Promise<TestBalancer> {
   checkOptions(options);

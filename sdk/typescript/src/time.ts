@@ -9,6 +9,17 @@ type Part = `${number}${keyof typeof UNITS}`;
 /**
  * A number of milliseconds, a `Temporal.Duration` without months and years, or a time with units: `"250ms"`, `"25s"`,
  * `"1.5h"`, `"1h 30m"`, `"7d"`.
+ *
+ * ## Times and durations
+ *
+ * | option | takes | refuses |
+ * |---|---|---|
+ * | a `Duration` | milliseconds, a string such as `"1h 30m"`, or a `Temporal.Duration` | months and years |
+ * | a `Time` | a `Date`, a `Temporal.Instant` or a `Temporal.ZonedDateTime` | `Temporal`'s plain types |
+ *
+ * Months and years have no fixed length, and a type such as `PlainDateTime` has no time zone. A day counts as 24
+ * hours, and a week as 7 days. A `ZonedDateTime` stands only for its instant: a cron schedule needs its own
+ * `timeZone`. The SDK returns milliseconds and `Date`s, and also works where `Temporal` is missing.
  */
 export type Duration = number | Part | `${Part}${string}${keyof typeof UNITS}` | TemporalDuration;
 

@@ -56,7 +56,11 @@ class Admin:
     async def function(
         self, function: NamedFunction, *, timeout: Duration | None = None, partial: bool = False
     ) -> FunctionInfo:
-        """Return one entry of `functions`, or counts of zero if the function is not in use."""
+        """Return one entry of `functions`, or counts of zero if the function is not in use.
+
+        Args:
+            timeout, partial: As in `functions`.
+        """
         name = name_of(function, may_share=True)
         for each in await self.functions(timeout=timeout, partial=partial):
             if each.name == name:
@@ -73,8 +77,11 @@ class Admin:
     ) -> list[WorkerInfo]:
         """Return the connected workers, or those that offer a function, ordered by ID.
 
-        A worker has an entry for each balancer that it is connected to. For the options and the
-        errors, see `functions`.
+        A worker has an entry for each balancer that it is connected to. For the errors, see
+        `functions`.
+
+        Args:
+            timeout, partial: As in `functions`.
         """
         name = "" if function is None else name_of(function, may_share=True)
         request = pb.ListWorkersRequest(function=name, page_size=_PAGE_SIZE, cluster=True)

@@ -293,6 +293,9 @@ class _Calls(_Results, _Queries, _LimitCalls, _Streaming):
 
         Unlike `submit`, it survives a restart of the balancer. With the same `id`, another call
         continues to wait for the same task.
+
+        Args:
+            returns: As in `submit`.
         """
         _keywords.check(options, EnqueueOptions.__annotations__, ("payload", "returns"))
         target = target_of(function)
@@ -387,6 +390,34 @@ class _Calls(_Results, _Queries, _LimitCalls, _Streaming):
             join: Its handler gets the outcomes in the order of the items, as `Context.inputs`.
                 Its `after` may have options, and further IDs, whose outcomes come last.
             id: That of `join`; as in `chain`, which also has the errors.
+
+        Graphs
+        ------
+
+        This handler enqueues a task for each page of an upload, and their join::
+
+            import asyncio
+            from reparto import Client, Context
+
+            @worker.task("split")
+            async def split(ctx: Context, upload: str) -> str:
+                pages, book = upload.split(), ctx.child_id("book")
+                return await ctx.client.map_join("ocr", pages, "merge", id=book)
+
+            @worker.task("ocr")
+            async def ocr(scan: str) -> str:
+                return scan.upper()
+
+            @worker.task("merge")
+            async def merge(ctx: Context) -> str:
+                return " ".join(ctx.results(str))
+
+            async def main() -> None:
+                async with worker, Client("localhost:9090") as client:
+                    book = await client.run("split", "one two", returns=str)
+                    assert await client.wait(book, returns=str) == "ONE TWO"
+
+            asyncio.run(main())
         """
         return await self._enqueue_graph(_graphs.map_join(each, items, join, id), join)
 

@@ -25,14 +25,33 @@ class Client(_Calls):
     Args:
         address: Host and port of the balancer, as "host:9090", ":9090" or "http://host:9090".
             "https://" selects TLS. Without an address, REPARTO_BALANCER and the command line's
-            variables for the token and for TLS apply. If REPARTO_BALANCER is not set yet, they are
-            read again at the first call, or when a worker starts.
+            variables for the token and for TLS apply.
         **options: tls, token, token_file, insecure, connect_timeout, tracer_provider,
             middleware; see `ClientOptions`.
 
     Raises:
         ValueError: An argument is invalid.
         OSError: A file can't be read.
+
+    Clients
+    -------
+
+    A client or worker without an address reads `REPARTO_BALANCER` when you make it. If the variable
+    is not set yet, the client reads it at its first request, and the worker at each start.
+    `async with client:` opens a closed client again.
+
+    gRPC sends connections through the HTTP proxy in `grpc_proxy`, `https_proxy` or `http_proxy`,
+    and large payloads use the last two. As in Go, `localhost`, loopback addresses and the entries
+    of `NO_PROXY` or `no_proxy` are reached directly. An entry is `*`, a network such as
+    `10.0.0.0/8`, or an address or a domain with an optional port. For gRPC, `no_grpc_proxy`
+    replaces both lists.
+
+    Files
+    -----
+
+    If the balancer has a blob store, files from 256 KiB on go there, and so do other payloads that
+    are too large for a message. Files arrive in `TMPDIR`, and their SHA-256 is checked before you
+    get them. To get such a large result from `submit`, pass `returns=BinaryIO`.
     """
 
     @staticmethod
@@ -49,6 +68,17 @@ class Client(_Calls):
         same on the stream, or that finds no stream open, such as the first.
 
         Call it in the client's event loop. Closing the client closes the channel.
+
+        A lone call costs a little more than a plain one. Plain calls use a second connection, with
+        the client's address, TLS and token. Errors are `grpc.aio.AioRpcError`, and a broken
+        connection gives UNAVAILABLE. Closing the channel cancels its calls.
+
+        - A unary call with `credentials` or `compression` raises ValueError. The channel has no
+          interceptors, and the client's middleware does not see its calls.
+        - If the balancer hangs, a call ends up to 0.1 s after its deadline.
+        - A response that can't be parsed gives INTERNAL, where `grpc.aio` returns None.
+        - `Client.sync` has no channel. For blocking stubs, use `grpc.insecure_channel` or
+          `grpc.secure_channel`.
 
         Raises:
             NotImplementedError: The client is a fake, or a fake intercepts its calls.

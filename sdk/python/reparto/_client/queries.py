@@ -75,8 +75,11 @@ class _Queries(_Base):
     async def wait_for_arrival(self, id: str, *, timeout: Duration = DEFAULT_ARRIVAL) -> TaskInfo:
         """Like `get`, for a task that may still be on its way, as from the outbox.
 
-        After it, all calls find the task. Without `timeout`, a fake waits only for a moment, since
-        it gets the rows of an outbox only from the test's call of `relay`.
+        After it, all calls find the task.
+
+        Args:
+            timeout: How long the task may take to arrive. Default: 30 s, and a quarter of a
+                second for a fake, which needs the test's call of `relay` first.
 
         Raises:
             NoVerdict: With reason TASK_NOT_FOUND after `timeout`. The task may still arrive later.
@@ -387,7 +390,12 @@ class _Queries(_Base):
         include_dependents: bool = False,
         **filter: Unpack[TaskFilter],
     ) -> BulkResult:
-        """Queue all failed, cancelled and expired tasks that match again; see `cancel_tasks`."""
+        """Queue all failed, cancelled and expired tasks that match again; see `cancel_tasks`.
+
+        Args:
+            dry_run: Only count them.
+            include_dependents: As in `retry`.
+        """
         request = pb.RetryTasksRequest(
             filter=_filters.to_change(filter, "dry_run", "include_dependents"),
             dry_run=dry_run,
@@ -408,8 +416,10 @@ class _Queries(_Base):
         """Give all scheduled tasks that match a new time; see `reschedule` and `cancel_tasks`.
 
         Args:
-            delay: 0 runs them now.
+            delay: The time from now to the new time. 0 runs them now.
             retries_only: Only those of which an attempt has failed or was lost, no delayed ones.
+            run_at, time_to_live: As in `reschedule`.
+            dry_run: Only count them.
         """
         own = "delay", "run_at", "time_to_live", "retries_only", "dry_run"
         request = pb.RescheduleTasksRequest(
@@ -423,7 +433,11 @@ class _Queries(_Base):
     async def delete_tasks(
         self, *, dry_run: bool = False, **filter: Unpack[TaskFilter]
     ) -> BulkResult:
-        """Delete all tasks that match and have their outcome; see `cancel_tasks`."""
+        """Delete all tasks that match and have their outcome; see `cancel_tasks`.
+
+        Args:
+            dry_run: Only count them.
+        """
         conditions = _filters.to_change(filter, "dry_run")
         request = pb.DeleteTasksRequest(filter=conditions, dry_run=dry_run)
         result = await self._bulk("DeleteTasks", request, pb.DeleteTasksResponse)

@@ -69,10 +69,13 @@ class _Results(_Base):
 
         It continues while the balancer is unreachable or restarts; only `timeout` limits it. Any
         client may wait for a task, repeatedly, until its retention has passed. Cancelling this
-        call does not affect the task. The timeout includes the round trip: to poll, use `get`.
+        call does not affect the task.
 
-        The ID that a typed function's task gets knows the type. For one that was stored as text,
-        pass the `Function` or its handler as `returns`.
+        Args:
+            returns: The type of the result. The ID that a typed function's task gets knows the
+                type. For an ID that was stored as text, pass the `Function` or its handler.
+            timeout: The longest wait, including the round trip: to poll, use `get`. None: no
+                limit.
 
         Raises:
             TaskFailed: The handler failed, or no attempts are left.
@@ -116,7 +119,10 @@ class _Results(_Base):
     ) -> list[Any]:
         """Wait for any number of tasks, and return their results in the order of `ids`.
 
-        Arguments and errors are those of `wait`. The first error ends the call, but no task.
+        The errors are those of `wait`. The first error ends the call, but no task.
+
+        Args:
+            returns, timeout: As in `wait`. The timeout is for all tasks together.
         """
         ids = listed(ids)
         outcomes = self.as_completed(ids, returns=returns, timeout=timeout)
@@ -153,6 +159,9 @@ class _Results(_Base):
         self, ids: Iterable[str], *, returns: Any = DECLARED, timeout: Duration | None = None
     ) -> AsyncGenerator[Outcome[Any], None]:
         """Yield one `Outcome` for each distinct task, as the tasks finish; see `wait`.
+
+        Args:
+            returns, timeout: As in `wait`. The timeout is for all tasks together.
 
         Raises:
             TimeoutError: Some have no outcome after the timeout. They continue.

@@ -32,6 +32,7 @@ class Timing(TypedDict, total=False):
     every: Duration | None
     """A tick at each multiple of this time since 1970, plus `offset`. Whole seconds."""
     offset: Duration | None
+    """Shifts the ticks of `every`. Whole seconds, less than `every`."""
     from_start: bool
     """The first tick of `every` is at `start`. It replaces `offset`."""
     time_zone: str | ZoneInfo | None
@@ -50,15 +51,18 @@ class ScheduleOptions(Timing, total=False):
     overlap: Overlap | None
     """What happens to a run while an earlier one has no outcome. Default: "skip".
 
-    You may write "_" or "-" within a name. `ScheduleInfo.overlap` always has "_".
+    With "queue-one" it waits, and further ones are skipped; "cancel-running" cancels the earlier
+    one; "allow" runs both. You may write "_" or "-" within a name. `ScheduleInfo.overlap` always
+    has "_".
     """
     catch_up: CatchUp | None
-    """Which missed ticks run. Default: "last"."""
+    """Which missed ticks run: the "last" (default), "none", or "all" of the newest 100."""
     catch_up_window: Duration | None
     """Older ticks are never caught up. Default: 24 h."""
     paused: bool
+    """The schedule has no ticks until it is resumed."""
     note: str | None
-    """For people."""
+    """For people; at most 1024 bytes."""
     pause_after_failures: int | None
     """The schedule pauses when so many tasks in a row have failed or expired. Default: never."""
     runs_left: int | None

@@ -69,13 +69,21 @@ class Schedules:
 
     @_keywords.checked
     async def pause(self, id: str, *, note: str = "") -> ScheduleInfo:
-        """Stop the ticks, and discard waiting runs. A note replaces that of the schedule."""
+        """Stop the ticks, and discard waiting runs.
+
+        Args:
+            note: Replaces the note of the schedule.
+        """
         request = pb.PauseScheduleRequest(schedule_id=id, note=note)
         return info_of((await self._call("PauseSchedule", request)).schedule)
 
     @_keywords.checked
     async def resume(self, id: str, *, note: str = "") -> ScheduleInfo:
-        """End a pause, whose ticks are not caught up. A note replaces that of the schedule."""
+        """End a pause, whose ticks are not caught up.
+
+        Args:
+            note: Replaces the note of the schedule.
+        """
         request = pb.ResumeScheduleRequest(schedule_id=id, note=note)
         return info_of((await self._call("ResumeSchedule", request)).schedule)
 
@@ -86,7 +94,8 @@ class Schedules:
         """Add a run now, also if the schedule is paused or has ended.
 
         Args:
-            overlap: Default: that of the schedule.
+            overlap: What happens if an earlier run has no outcome. Default: that of the
+                schedule.
             request_id: Another call with the same one returns the same run.
         """
         request = pb.TriggerScheduleRequest(
@@ -107,8 +116,11 @@ class Schedules:
     ) -> int:
         """Add a run for each tick from `start` to `end` or now, and return how many there are.
 
-        They run one after another unless the overlap is "allow". A tick whose task still exists
-        does not run again.
+        A tick whose task still exists does not run again.
+
+        Args:
+            overlap: With "allow", all run at once, and otherwise one after another. Default:
+                that of the schedule.
         """
         request = pb.BackfillScheduleRequest(
             schedule_id=id,
@@ -121,7 +133,12 @@ class Schedules:
     async def preview(
         self, *, after: datetime | None = None, count: int = 5, **timing: Unpack[Timing]
     ) -> tuple[datetime, ...]:
-        """Return the first `count` ticks that a schedule would have after a time, or from now."""
+        """Return the first `count` ticks that a schedule would have after a time, or from now.
+
+        Args:
+            after: The ticks are after this time. Default: now.
+            count: How many ticks to return, 1 to 1,000.
+        """
         _keywords.check(timing, Timing.__annotations__, ("after", "count"))
         request = pb.PreviewScheduleRequest(
             schedule=_schedule_info.timing_message(timing),

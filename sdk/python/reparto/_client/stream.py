@@ -77,6 +77,21 @@ class Stream(Generic[R]):
     """The answer of `Client.stream`: loop over it once, with `async for`, and then await `result`.
 
     Leaving the loop cancels the task, and so do `aclose` and the end of an `async with`.
+
+    Streams
+    -------
+
+    Don't await `client.stream`: loop over it with `async for`, or with `for` on a blocking client,
+    and then ask for `result()`. A piece has `data`, `value(kind)` and `text`, in which a character
+    that spans pieces comes whole with the last of them. A file as the payload is refused.
+
+    `break`, an exception and the cancellation of your asyncio task all cancel the call. If you keep
+    the iterator in a variable, use `async with` or `with` on the stream.
+
+    On the first event loop of your main thread, streams use `grpc.aio`, with a connection of their
+    own. On other loops, with a blocking client and under gevent, each open stream has a thread, and
+    a piece costs about twice as much. If you use `grpc.aio` yourself, do so on that first loop, or
+    grpcio may log harmless errors.
     """
 
     def __init__(self, reading: Reading, decode: Callable[[bytes], R]) -> None:

@@ -96,8 +96,9 @@ class _Streaming(_Base):
         the task never starts again, even if it is `idempotent`.
 
         Args:
-            function, payload, returns, **options: As in `submit`, but without `id` and without a
-                file as the payload. The blob store is not used. `timeout` covers the whole answer.
+            function, payload, **options: As in `submit`, but without `id` and without a file as
+                the payload. The blob store is not used. `timeout` covers the whole answer.
+            returns: As in `submit`.
 
         Raises:
             TaskFailed, TaskFateUnknown: In the loop, as in `submit`.

@@ -161,7 +161,21 @@ class _Recorder:
 class FakeClient(Client, _Recorder):
     """A `Client` without a balancer: it records tasks, and runs them in this process.
 
-    A task runs only in `drain`, or when you wait for it or for one that depends on it: in
+    Args:
+        workers: Their handlers run the tasks, without a start. Waiting for a task without a
+            handler raises `NoVerdict` (NO_WORKER).
+        blobs: Allow payloads, results and inputs above 3 MiB, for a balancer that does.
+        check_replay: After each attempt, run its handler again from each of its saves, as after
+            a crash there. The wait or `drain` raises AssertionError with the name of the call at
+            which it decides differently, or whose payload or value changes. The functions of steps
+            run no more often, and all other code many times. It also raises if a timeout of asyncio
+            surrounds a wait. Its time grows with the square of the number of operations. With
+            pytest's fixtures, set `reparto_client.check_replay = True`.
+
+    The fakes
+    ---------
+
+    A fake runs a task only in `drain`, or when you wait for it or for one that depends on it: in
     `submit`, `stream`, `run`, the waits, `output`, and `watch` with IDs. It then runs as in a
     worker, with middleware and retries, but without delay and backoff. Its handler's client is
     this fake.
@@ -179,14 +193,12 @@ class FakeClient(Client, _Recorder):
     rights or retention. Schedules run only by `trigger`, which always enqueues. Any event loop
     may use a fake.
 
-    Args:
-        workers: Their handlers run the tasks, without a start. Waiting for a task without a
-            handler raises `NoVerdict` (NO_WORKER).
-        blobs: Allow payloads, results and inputs above 3 MiB, for a balancer that does.
-        check_replay: After each attempt, run its handler again from each of its saves, as after a
-            crash there. The wait or `drain` raises AssertionError with the name of the call at
-            which it decides differently, or whose payload or value changes. The functions of steps
-            run no more often, and all other code many times.
+    A fake also differs from a balancer in these ways:
+
+    - Timeouts apply only to running handlers and steps, and take real time. A retry after the
+      deadline fails.
+    - Schedules have no `next_times`, `backfill` or `preview`, and `cron` is not checked.
+    - It ignores `processes=`, and the hooks for the start and the stop.
     """
 
     def __init__(self, *workers: Worker, blobs: bool = False, check_replay: bool = False) -> None:

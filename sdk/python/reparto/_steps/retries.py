@@ -29,9 +29,15 @@ class StepOptions(TypedDict, total=False):
     """The keyword arguments of `Context.step`. None selects the default."""
 
     attempts: int | None
-    """How often the function may be called until it succeeds, 1 to 100. Default: 1."""
+    """How often the function may be called until it succeeds, 1 to 100. Default: 1.
+
+    Each attempt of the task has all tries.
+    """
     backoff: Duration | Backoff | None
-    """The first pause between tries, which doubles up to an hour; or a `Backoff`. Default: 1 s."""
+    """The first pause between tries, which doubles up to an hour; or a `Backoff`. Default: 1 s.
+
+    A pause above a second occupies no slot.
+    """
     timeout: Duration | None
     """The time limit of one call of the function, after which it raises `StepTimeout`."""
     retry_on: RetryOn | None

@@ -94,6 +94,9 @@ class TaskResult(base.TaskResult):
         """Give a manual task its return value, and refresh this result; see `Client.answer`.
 
         It is sent at once, also inside a transaction, so that the caller sees a refusal.
+
+        Args:
+            fail, message: As in `Client.answer`.
         """
         encoded = of_result(json.dumps(normalize_json(value)).encode(), True)
         result = None if fail and value is None else encoded
@@ -105,6 +108,9 @@ class TaskResult(base.TaskResult):
 
         Like a task, it is sent when the current transaction commits if the backend has `outbox` or
         `enqueue_on_commit`. Otherwise it is sent at once.
+
+        Args:
+            id: As in `Client.send`.
         """
         backend = self.task.get_backend()
         if outbox := backend._outbox:

@@ -16,11 +16,15 @@ import { AGENT_OPTIONS, checkUi, type AgentOptions } from "./settings.js";
 const NAME = "reply";
 
 export interface RunChatOptions extends Omit<AgentOptions, "replyTo"> {
-  /** The chat ends when no message has come for so long. Default: 7 days. */
+  /**
+   * The chat ends when no message has come for so long; a further message then gets TASK_FINISHED. Until then the
+   * chat counts among its user's `tasks_in_flight`. Default: 7 days.
+   */
   idleTimeout?: Duration;
   /**
-   * The model remembers the newest messages that fit into so many bytes of JSON. Keep it below the model's context,
-   * and below the balancer's `--max-payload`. Default: 400,000.
+   * The model remembers the newest messages that fit into so many bytes of JSON. A reply that could never fit loses
+   * its files and long results. Keep the value below the model's context, and below the balancer's `--max-payload`.
+   * Default: 400,000.
    */
   historyBytes?: number;
 }

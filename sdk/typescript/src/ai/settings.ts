@@ -9,25 +9,36 @@ import type { Model, Part, Request } from "./reply.js";
 
 export interface AgentOptions {
   /**
-   * Emit the model's text as the task's output, while it is written. Default: true, but a model that is a plain
-   * object, as one with middleware is, is asked without streaming, and its text is emitted whole.
+   * Emit the model's text, but not its reasoning, as the task's output while it is written. With false, the model is
+   * asked without streaming, and nothing is emitted. Set that for a server whose streams end without a sign that they
+   * are whole, or you pay for each reply twice; or if its streams count no tokens, and you need them.
+   *
+   * Default: true. But a stream would bypass a middleware's `wrapGenerate`. So a model that is a plain object with
+   * `doGenerate`, as from `wrapLanguageModel`, is asked without streaming, and its text is emitted whole. If your
+   * middleware also guards streams, or only changes requests, set true.
    */
   stream?: boolean;
   /** A stream that brings nothing for so long counts as broken. Default: 10 minutes. */
   stallTimeout?: Duration;
   /**
-   * Changes the options of each request's step, which replace the agent's `maxRetries`. Default: 6 attempts, for a
-   * broken connection or stream and the statuses 408, 409, 429 and 5xx. `Retry-After` replaces the backoff.
+   * Changes the options of each request's step, which replace the agent's `maxRetries`. Set a `timeout` here, since
+   * the agent's own begins anew in each pass. Default: 6 attempts, for a broken connection or stream and the statuses
+   * 408, 409, 429 and 5xx, but not for a used-up quota or a context that is too long. `Retry-After` replaces the
+   * backoff, up to an hour.
    */
   modelStep?: TryOptions;
   /**
-   * The function of the manual tasks for tools that need approval. The answer "yes" or true approves, and any other
-   * outcome rejects. Default: "approve".
+   * The function of the manual tasks for tools that need approval. Their question is JSON with the `tool` and its
+   * `arguments`, which are JSON in a string. The answer "yes" or true approves, and any other outcome rejects.
+   * Default: "approve".
    */
   approvals?: string;
-  /** The time to live of these tasks. Default: the balancer's. */
+  /** The time to live of the manual tasks for approvals. A timeout counts as a rejection. Default: the balancer's. */
   approvalTimeout?: Duration;
-  /** The signal of a `TaskChatTransport` that this call answers. The output is then for that transport, and no text. */
+  /**
+   * The signal of a `TaskChatTransport` that this call answers. The output is then for that transport, and no text.
+   * Pass each signal "message", one after another, and don't give the transport `fullMessages`.
+   */
   replyTo?: { readonly id: string; text(): string };
   /**
    * What a chat's page gets, with the defaults of a plain route, but errors are masked. If `runAgent` does not have
@@ -38,15 +49,21 @@ export interface AgentOptions {
 
 /** These options of the AI SDK's `toUIMessageStream`. */
 export interface UiOptions {
-  /** Default: true. */
+  /** The page gets the model's reasoning. Default: true. */
   sendReasoning?: boolean;
-  /** Default: false. */
+  /** The page gets the sources of a reply. Default: false. */
   sendSources?: boolean;
-  /** Returns the text that the page gets for an error. Default: "An error occurred.", or "The tool has failed." */
+  /**
+   * Returns the text that the page gets for an error. It may get one error several times. Default: "An error
+   * occurred.", or "The tool has failed."
+   */
   onError?: (error: unknown) => string;
   /** The errors of tools pass `onError` too. If false, the page gets their messages. Default: true. */
   redactToolErrors?: boolean;
-  /** Returns metadata for the reply. It gets the parts of each response, and one "start" and one "finish". */
+  /**
+   * Returns metadata for the reply. It gets the parts of each response, and one "start" and one "finish", but no parts
+   * for the results of your tools.
+   */
   // eslint-disable-next-line @typescript-eslint/no-explicit-any -- each version of the AI SDK has its own type of part
   messageMetadata?: (options: { part: any }) => unknown;
 }

@@ -23,12 +23,15 @@ const RESUMABLE_MS = 60_000;
 export interface ChatTransportOptions {
   /**
    * Also sends files and metadata, and lets the user edit and regenerate any message. Set it if the handler is
-   * `runChat`; another handler would get these as text. Default: false.
+   * `runChat`; another handler would get these as text. Default: false, with which the transport refuses files, edits
+   * and the regeneration of a finished reply, and sends no metadata.
    */
   fullMessages?: boolean;
   /**
    * The user answers approvals, with `addToolApprovalResponse`, and needs the right `answer` for their function.
-   * Default: false, so that a reply keeps streaming until somebody else has answered.
+   * Default: false, so that a reply keeps streaming until somebody else has answered. With true, a further message
+   * stops a reply that waits for the user. A tool that runs in the page, beside an approval, keeps the reply open
+   * until `stop`.
    */
   approveInPage?: boolean;
 }

@@ -113,7 +113,18 @@ class Reading<Out> {
 /** Cancels the tasks of iterators that were dropped without `return`. Some edge runtimes lack the class. */
 let abandoned: FinalizationRegistry<Reading<unknown>> | undefined;
 
-/** The answer of `Client.stream`. Loop over it once, with `for await`, and then await `result`. */
+/**
+ * The answer of `Client.stream`. Loop over it once, with `for await`, and then await `result`.
+ *
+ * ## Streams
+ *
+ * Loop over the answer of `client.stream` with `for await`, and then await `result()`. A piece has `bytes()`,
+ * `json()` and `text()`, in which a character that spans pieces comes whole with the last of them.
+ *
+ * Leaving the loop cancels the call, and so does an aborted `signal`. A `Blob` as the payload is refused. If you call
+ * `next` yourself, call `return` when you stop: an iterator that you only drop keeps its task until it is
+ * garbage-collected.
+ */
 export class CallStream<Out = unknown> implements AsyncIterable<Piece> {
   readonly #reading: Reading<Out>;
   #isClaimed = false;

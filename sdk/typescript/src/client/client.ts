@@ -75,7 +75,11 @@ import { streamOf } from "./stream-call.js";
 import { SubmitCall } from "./submit-call.js";
 import { Waiter } from "./waiter.js";
 
-type TypedWait<Out> = WaitOptions & { function?: Returning<Out> };
+/** The options of `wait`, `waitAll` and `waitEach`. */
+type TypedWait<Out> = WaitOptions & {
+  /** The task's definition, which gives the result its type and checks it. */
+  function?: Returning<Out>;
+};
 
 /** What differs between the clients for the HTTP port and the gRPC port. */
 export interface Backend {
@@ -243,6 +247,25 @@ export class Client {
    * Stores a task for each of up to 10,000 items, and one that waits for them. Returns the ID of that one, whose
    * handler gets the outcomes in the order of the items, as `task.inputs`. Without items, it runs at once. Its
    * `after` may have options, and further IDs, whose outcomes come last. It rejects like `chain`.
+   *
+   * ## Chain and join tasks
+   *
+   * This handler enqueues a task for each page of an upload, and their join:
+   *
+   * ```ts
+   * import { defineFunction } from "@reparto/sdk";
+   *
+   * const ocr = defineFunction<string, { text: string }>("ocr");
+   *
+   * worker.task("split", (task, { client }) =>
+   *   client.mapJoin(ocr, task.text().split(" "), "merge", { id: task.childId("book") }),
+   * );
+   * worker.task(ocr, (task) => ({ text: task.json().toUpperCase() }));
+   * worker.task("merge", (task) => task.results(ocr).reduce((book, page) => book + page.text, ""));
+   *
+   * const book = (await client.run("split", "one two")).text();
+   * console.log((await client.wait(book)).text()); // ONETWO
+   * ```
    */
   async mapJoin<Read = Data, JoinRead = Data, In = Read, JoinIn = JoinRead>(
     each: Step<Read, In>,

@@ -14,7 +14,9 @@ type Fn<Read, In> = string | TypedFunction<Read, unknown, In>;
 
 /** A task of `enqueueAll`, `chain` or `mapJoin`, with the options of `enqueue`. */
 export interface StepOptions<Read = Data, In = Read> extends Omit<EnqueueOptions, "signal"> {
+  /** The name or the definition of the task's function. */
   function: Fn<Read, In>;
+  /** The payload. In a chain, a step without it gets the result of the step before. */
   input?: NoInfer<In>;
 }
 

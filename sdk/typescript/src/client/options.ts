@@ -14,7 +14,7 @@ export interface CommonClientOptions extends BlobOptions {
    * 60 s once the balancer has said that it is stopping.
    */
   connectTimeout?: Duration;
-  /** Default: warnings go to the console. */
+  /** Gets the SDK's messages. `console`, pino and winston fit. Default: warnings go to the console. */
   logger?: Logger;
   /** Makes a span for each task: pass `openTelemetry()` of `@reparto/sdk/otel`. Default: none. */
   tracing?: Tracing;
@@ -51,7 +51,10 @@ export function settingsOf(
 }
 
 export interface CallOptions {
-  /** Ends the call, which then rejects with `signal.reason`. */
+  /**
+   * Ends the call, which then rejects with `signal.reason`. It cancels the task of `submit` and `stream`. For
+   * `enqueue`, `wait` and `run`, it ends only the request.
+   */
   signal?: AbortSignal;
 }
 
@@ -78,11 +81,17 @@ export interface TaskOptions extends CallOptions {
 }
 
 export interface SubmitOptions extends TaskOptions {
-  /** The time limit, with queueing and retries but without uploads. Default or 0: the balancer's (5 minutes). */
+  /**
+   * The time limit, with queueing and retries but without uploads. Default or 0: the balancer's (5 minutes). At most
+   * 24 hours. Prefer it to a `signal`, of whose time the balancer learns nothing.
+   */
   timeout?: Duration;
   /** Rejects with NO_WORKER instead of waiting for a worker that offers the function. */
   failFast?: boolean;
-  /** The task may run twice, so the client submits it again if the connection breaks. */
+  /**
+   * The task may run twice, so the client submits it again if the connection breaks. Otherwise the call then rejects
+   * with `TaskFateUnknown`.
+   */
   idempotent?: boolean;
 }
 
@@ -90,12 +99,13 @@ export interface SubmitOptions extends TaskOptions {
 export type StreamOptions = Omit<SubmitOptions, "id">;
 
 export interface EnqueueOptions extends TaskOptions {
-  /** The task does not run before this much time has passed. Set this or `runAt`. */
+  /** The task does not run before this much time has passed, at most the balancer's `--max-ttl` (366 days). */
   delay?: Duration;
+  /** Instead of `delay`: the task does not run before this time. */
   runAt?: Time;
-  /** The task expires this long after it may first run. Default: the balancer's (7 days). */
+  /** The task expires this long after it may first run. Default: the balancer's (7 days). At most its `--max-ttl`. */
   timeToLive?: Duration;
-  /** Set this or `timeToLive`. */
+  /** Instead of `timeToLive`: the task expires at this time. */
   expiresAt?: Time;
   /** How long the balancer keeps the outcome. Default, also for 0: 24 hours, or 7 days after a failure. */
   retention?: Duration;
@@ -170,8 +180,11 @@ export interface GetOptions extends CallOptions {
  * more than you meant. In a listing such a condition selects every task, but an empty `key` is refused.
  */
 export interface Filter {
+  /** The state that the task is in now. */
   state?: TaskState;
+  /** The name of the task's function. */
   function?: string;
+  /** The tenant, user or account that the task is for. */
   key?: string;
   /** The principal that enqueued the task. */
   owner?: string;
@@ -183,9 +196,11 @@ export interface Filter {
   errorType?: string;
   /** Text that the message of the failure contains, in the same case. */
   errorMessage?: string;
+  /** The beginning of the task's ID. */
   idPrefix?: string;
   /** Enqueued at this time or later. */
   enqueuedFrom?: Time;
+  /** Enqueued before this time. */
   enqueuedBefore?: Time;
   /** Only tasks that have been in their present state since before this time. */
   changedBefore?: Time;
@@ -253,7 +268,7 @@ export interface WatchAllOptions extends CallOptions {
 export interface OutputOptions extends CallOptions {
   /** The `position` of an item: begin behind it. Default: with the oldest item that is kept. */
   after?: string;
-  /** Default: all that you may see. End users of an app don't see "log". */
+  /** The kinds of item to read. Default: all that you may see. End users of an app don't see "log". */
   kinds?: readonly OutputKind[];
   /** Wait for further items until the task has finished. Default: true. */
   follow?: boolean;

@@ -36,7 +36,10 @@ export interface OutboxRow {
 export function outboxRow<Read = Data, In = Read>(
   fn: string | TypedFunction<Read, unknown, In>,
   input: NoInfer<In>,
-  options: Omit<EnqueueOptions, "signal"> & { tracing?: Tracing } = {},
+  options: Omit<EnqueueOptions, "signal"> & {
+    /** Lets the task continue the active trace. */
+    tracing?: Tracing;
+  } = {},
 ): OutboxRow {
   const tracing = tracingOf(options?.tracing);
   checkNames.enqueue(tracing ? ({ ...options, tracing: undefined } as EnqueueOptions) : options);
@@ -87,7 +90,10 @@ export function outboxSignal(
   taskId: string,
   name: string,
   value: Data = "",
-  options: { id?: string } = {},
+  options: {
+    /** A signal with the name and ID of an earlier one arrives once. Default: a new ID. */
+    id?: string;
+  } = {},
 ): OutboxRow {
   checkSignalNames(options);
   const fields = {

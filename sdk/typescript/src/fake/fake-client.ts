@@ -79,13 +79,20 @@ const checkNames = onlyNames<FakeClientOptions>("FakeClient", {
  * await client.task("welcome", welcome).idle();
  * ```
  *
+ * ## The fake client
+ *
+ * A `FakeClient` runs a task once its function has a handler. Steps, children, signals, clean-ups, graphs, callbacks,
+ * retries, streams and output work, also with the fake timers of Jest and Vitest. Then timeouts and delays follow their
+ * clock.
+ *
  * Unlike a balancer, it retries at once, unless the wait would outlast the task; a `Snooze`, a sleep, the timeout
  * of a wait and a pause above a second between tries wait for `advance`.
  *
- * It also works with the fake timers of Jest and Vitest. Then timeouts and delays follow their clock.
- *
  * It has no slots, limits of functions, rights or blob store, and refuses `includeDependents`. It runs
  * neither hooks nor `processes`. Its schedules run only by `trigger`, and their times are not checked.
+ *
+ * From `fake.serve(worker)` until `fake.close()`, that worker takes no real jobs unless it has the option `balancer`:
+ * its `run` calls the hooks, and waits for `stop`. Other workers and clients still connect.
  */
 export class FakeClient extends Client {
   /** All tasks so far, oldest first, with those of handlers and callbacks. A repeat of the same ID counts once. */

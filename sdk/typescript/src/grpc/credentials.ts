@@ -7,6 +7,7 @@ import type { Logger } from "../log.js";
 import { onlyNames } from "../names.js";
 import { readToken } from "../token.js";
 
+/** These options of Node's `tls.connect`. */
 export type TlsOptions = Pick<ConnectionOptions, "ca" | "cert" | "key" | "pfx" | "passphrase" | "servername">;
 
 /** Decodes UTF-8, or UTF-16 with a byte order mark. It drops all marks, also those of joined files. */

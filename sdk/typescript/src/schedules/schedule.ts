@@ -44,13 +44,21 @@ export type ScheduledTask<Read = Data, In = Read> = Omit<
 export interface Schedule<Read = Data, In = Read> extends Timing {
   /** `[A-Za-z0-9._:-]{1,96}`. The task of a tick has the ID `ID@2027-01-31T02:30:00Z`. */
   id: string;
+  /**
+   * The task of each run: its `function` and `input`, with the options of `enqueue` except `id`, `runAt`, `delay`,
+   * `expiresAt` and `after`. Its payload has at most 64 KiB by default.
+   */
   task: ScheduledTask<Read, In>;
-  /** Default: "skip". */
+  /**
+   * What happens to a new run while an earlier one has not finished: "skip" skips it; with "queue-one" it waits, and
+   * further ones are skipped; "cancel-running" cancels the earlier one; "allow" runs both. Default: "skip".
+   */
   overlap?: Overlap;
-  /** Default: "last". */
+  /** Which missed ticks still run: the "last", "none", or "all" of the newest 100. Default: "last". */
   catchUp?: CatchUp;
   /** Older ticks are never caught up. Default: 24 hours. */
   catchUpWindow?: Duration;
+  /** The schedule has no ticks until it is resumed. Default: false. */
   paused?: boolean;
   /** For people; at most 1024 bytes. */
   note?: string;

@@ -28,16 +28,16 @@ export interface PauseOptions extends CallOptions {
 }
 
 export interface TriggerOptions extends CallOptions {
-  /** Default: that of the schedule. */
+  /** What happens if an earlier run has not finished. Default: the `overlap` of the schedule. */
   overlap?: Overlap;
   /** A second call with the same one returns the run of the first. At most 64 bytes. Default: a UUIDv7. */
   requestId?: string;
 }
 
 export interface BackfillOptions extends CallOptions {
-  /** The period includes both ends. */
+  /** The start of the period, which includes both ends. */
   from: Time;
-  /** Default: now. */
+  /** The end of the period. Default: now. */
   to?: Time;
   /** With "allow", all tasks are enqueued at once, and otherwise one after another. Default: as the schedule. */
   overlap?: Overlap;
@@ -46,7 +46,7 @@ export interface BackfillOptions extends CallOptions {
 export interface PreviewOptions extends CallOptions {
   /** The ticks are after this time. Default: now. */
   from?: Time;
-  /** 1 to 1,000. Default: 5. */
+  /** How many ticks to return, 1 to 1,000. Default: 5. */
   count?: number;
 }
 

@@ -26,7 +26,7 @@ export class Fail extends Error {
 export interface RetryOptions extends ErrorOptions {
   /** The wait before the next attempt. Default: the task's backoff. */
   after?: Duration;
-  /** Default: HANDLER_ERROR. */
+  /** The reason of the attempt's failure. Default: HANDLER_ERROR. */
   reason?: Reason;
 }
 

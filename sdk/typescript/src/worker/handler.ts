@@ -54,6 +54,7 @@ export class Task<T = unknown> extends Content<T> {
   /** Earlier attempts have saved something, so their code could read the payload. */
   readonly #hasSaves: boolean;
 
+  /** @internal */
   constructor(
     assigned: {
       taskId: string;

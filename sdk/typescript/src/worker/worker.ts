@@ -63,6 +63,25 @@ const checkNames = onlyNames<WorkerRunOptions>(
  * - If SIGTERM also ends a program that a handler runs, and the handler throws that error, the task is given back.
  * - A failure's message and stack include the causes, and are cut at 8 KiB each. A result above the limit fails
  *   with RESULT_TOO_LARGE.
+ *
+ * ## Unhandled rejections
+ *
+ * When `catchRejections` fails an attempt, the handler's `signal` aborts, and both its slot and the retry wait until
+ * it returns. Since the handler may await the failed code for ever, that wait has a limit: `rejectionTimeout` after a
+ * rejection, and otherwise 5 s.
+ *
+ * A handler that ignores its `signal` for longer may run beside its retry, or beside the slot's next task. A failure
+ * that ends the task is sent shortly before the attempt's time runs out, at the latest. With `processes`, the
+ * handler's process is replaced at once.
+ *
+ * ## Run a worker again
+ *
+ * After `await worker.stop()`, you can call `run` again, and then await the new `worker.ready`. Each run reads
+ * `REPARTO_BALANCER`. The first keeps an address that the variable already had at `new Worker`, and warns if that has
+ * changed.
+ *
+ * A client reads its address in `createClient`, and `close` is final. Don't close a client that tests share: it does
+ * not keep Node alive.
  */
 export class Worker {
   readonly #settings: Settings;

@@ -58,7 +58,10 @@ export interface TimeoutOptions {
 
 /** The tries of one step. They use none of the task's `maxAttempts`. */
 export interface TryOptions {
-  /** How often the function is called until its error is passed on: 1 to 1,000. Default: 1. */
+  /**
+   * How often the function is called until its error is passed on: 1 to 1,000. Default: 1. Each attempt of the task
+   * has all tries.
+   */
   attempts?: number;
   /**
    * The pauses between tries: the first one, or all as in the options of `Worker.task`. Each is twice the one before,
@@ -189,13 +192,17 @@ export interface Steps {
   ) => Promise<Children[number]>;
 }
 
+/** The method `step` of a context, with its options. */
 type StepWithOptions<Current> = {
   <T>(name: string, action: () => T): Promise<Stored<Awaited<T>>>;
   <T, Valid extends T = T>(name: string, action: () => unknown, schema: Check<T, Valid>): Promise<Valid>;
   <T, Schema extends ValueSchema<unknown> = ValueSchema<unknown>>(
     name: string,
     action: (current: Current) => T,
-    options: TryOptions & { schema?: Schema },
+    options: TryOptions & {
+      /** Checks the saved value, and restores what JSON has changed, such as a Date. Default: none. */
+      schema?: Schema;
+    },
   ): Promise<Checked<Schema, Stored<Awaited<T>>>>;
 };
 
@@ -228,7 +235,23 @@ export interface RunSteps extends Steps {
   readonly closeInbox: (name: string) => Promise<Signal[]>;
 }
 
-/** All that a worker passes to its handlers. It may be destructured. */
+/**
+ * All that a worker passes to its handlers. It may be destructured.
+ *
+ * ## Steps
+ *
+ * A step's value is JSON, and may also have a `Map`, a `Set`, a `bigint` or `NaN`. A `Date` or an instance of a class
+ * comes back as plain JSON, with one warning, unless a schema as the third argument restores it.
+ *
+ * A handler that you declare by itself has the type `TaskHandler`, and its context `TaskContext`. `RunHandler` and
+ * `RunContext` lack `stepKey`; `DurableHandler` and `DurableContext` also lack signals, clean-ups and the options of
+ * a step.
+ *
+ * To race a `receive` with other operations, pass them directly to `Promise.race`. A loser then takes nothing. The
+ * SDK can't see a race against a timer, or one between async functions of your own, and there the loser still takes
+ * its signal. A sleep above a minute in `Promise.all` or a race keeps its slot for 1 s, so that other branches reach
+ * their next operation.
+ */
 export interface TaskContext extends RunContext, StepKeys {
   /** As in {@link RunSteps}. With options, the action also gets `stepKey`. */
   readonly step: StepWithOptions<Try & StepKeys>;
@@ -236,7 +259,10 @@ export interface TaskContext extends RunContext, StepKeys {
   readonly receive: <T = unknown, Valid extends T = T>(
     name: string,
     signal: string | readonly string[],
-    options?: TimeoutOptions & { schema?: Check<T, Valid> },
+    options?: TimeoutOptions & {
+      /** A value that does not fit is taken all the same, and the call rejects with STEP_VALUE_INVALID. */
+      schema?: Check<T, Valid>;
+    },
   ) => Promise<Signal<Valid>>;
   /**
    * Ends this pass, and starts the handler afresh under the same ID, with an input as for `enqueue`. The task forgets

@@ -127,3 +127,7 @@ func TestMerge_Duplicate_Warns(t *testing.T) {
 		t.Errorf("got %v, and the log %q", merged, got)
 	}
 }
+
+func add(_ context.Context, _ worker.Task, numbers [2]int) (int, error) {
+	return numbers[0] + numbers[1], nil
+}

@@ -64,8 +64,7 @@ func TestFinish_InsideSynctest_WaitsOutASleep(t *testing.T) {
 	})
 }
 
-// The Go guide quotes this test.
-func TestHourlyReport(t *testing.T) {
+func TestSchedule_InsideSynctest_EnqueuesEachHour(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := repartotest.Start(t)
 		b.Work(SendMail.Handlers(sendMail))

@@ -12,7 +12,7 @@ import (
 	"reparto/worker/typed"
 )
 
-// This file has the jobs of docs/reference/go.md and docs/guides/river.md.
+// This file has the jobs of docs/guides/river.md.
 
 func writeInvoice(context.Context, int) error { return nil }
 func purgeCarts(context.Context) error        { return nil }

@@ -57,7 +57,7 @@ func TestUniqueJob_NoRightToSetLimits_IsUnique(t *testing.T) {
 	}
 }
 
-// The rest runs the test that docs/reference/outbox.md shows.
+// The rest is an application's test, which relays the rows of its own database.
 
 type Mail struct{ To, Text string }
 
@@ -73,7 +73,7 @@ func signUp(ctx context.Context, db *pgxpool.Pool, c *typed.Client, address stri
 	})
 }
 
-func TestGuide_SignUp_EnqueuesTheMail(t *testing.T) {
+func TestRelayQuery_AfterASignUp_EnqueuesTheMail(t *testing.T) {
 	ctx, b, s := t.Context(), repartotest.Start(t), newShop(t)
 	db := must(pgxpool.New(ctx, s.url))(t)
 	defer db.Close()

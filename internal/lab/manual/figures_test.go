@@ -11,14 +11,14 @@ import (
 
 // homes has figures that many subjects touch, each with the one page that may state it. Other pages link to that page.
 var homes = map[string]string{
-	`\b3 MiB`:                      "docs/guides/payloads.md",
-	`\b5 GiB`:                      "docs/guides/payloads.md",
-	`\b(8|eight) hours`:            "docs/guides/retries.md",
-	`\b(7|seven) days`:             "docs/guides/timeouts.md",
-	`\b25 seconds`:                 "docs/guides/graceful-shutdown.md",
-	`five tasks in a row`:          "docs/guides/balancing.md",
-	`10,000 (names|steps)`:         "docs/guides/workflows.md",
-	`5,000 signals`:                "docs/guides/signals.md",
+	`\b3 MiB`:                     "docs/guides/payloads.md",
+	`\b5 GiB`:                     "docs/guides/payloads.md",
+	`\b(8|eight) hours`:           "docs/guides/retries.md",
+	`\b(7|seven) days`:            "docs/guides/timeouts.md",
+	`\b25 seconds`:                "docs/guides/graceful-shutdown.md",
+	`five tasks in a row`:         "docs/guides/balancing.md",
+	`10,000 (names|steps)`:        "docs/guides/workflows.md",
+	`5,000 signals`:               "docs/guides/signals.md",
 	`first 100,000 waiting tasks`: "docs/operate/sizing.md",
 }
 

@@ -49,10 +49,10 @@ var testedElsewhere = map[string]string{
 	"docs/guides/recipes.md":  "sdk/typescript/frameworks/guides.mjs",
 	"docs/guides/river.md":    "repartotest/guide_test.go",
 
-	"docs/guides/http-servers.md": "internal/lab/llama/llama_test.go",
+	"docs/guides/http-servers.md":  "internal/lab/llama/llama_test.go",
 	"docs/guides/text-protocol.md": "sdk/python/tests/test_examples.py",
-	"docs/start/installing.md":    ".ci/install",
-	"docs/start/plain-grpc.md":    "internal/lab/interop/quickstart_test.go",
+	"docs/start/installing.md":     ".ci/install",
+	"docs/start/plain-grpc.md":     "internal/lab/interop/quickstart_test.go",
 }
 
 var binaries = testkit.Binaries{Programs: []string{"client"}}

@@ -30,7 +30,7 @@ var notPaths = map[string][]string{
 	"made by a build":          {"dist/cjs/vendor", "dist/vendor", "internal/lab/site/dist"},
 	"made by a failing test":   {"failures/"},
 	"names in a blob store":    {"marks/TAG/NUMBER-RANDOM", "marks/TAG/retired"},
-	"patterns of names":        {"KEY/PRIORITY", "SIGNAL/ID", "testdata/PAGE.txt"},
+	"patterns of names":        {"KEY/PRIORITY", "SIGNAL/ID", "testdata/PAGE.txt", "testdata/ANCHOR.txt"},
 	"patterns of go test -run": {"TestGuides//retries", "TestGuides/python"},
 	"names in code":            {"application/proto", "grpc.health.v1.Health/Check", "response.json"},
 }

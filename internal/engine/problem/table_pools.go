@@ -81,7 +81,7 @@ var poolRows = []Row{
 			"The problem names the worker that left last, and ends when the function is served again, or at most " +
 			"5 minutes after the last lost call. Refused calls count only if the function has a limit, or is among " +
 			"the last 1,000 names that workers have offered. The balancers of a store share these names, and keep " +
-			"them across restarts. With `--store memory:`, give the function " +
+			"them across restarts. With a store in memory, give the function " +
 			"[a limit](docs/guides/concurrency.md#setting-limits) to keep it known.",
 		Message: "{{if .paused}}the function is paused{{else}}no worker offers the function{{end}}, so its calls are lost",
 		Text:    "{{if .paused}}{{.function}} is paused{{else}}" + noWorker + "{{end}}, so its calls are lost" + lastWorker,

@@ -54,7 +54,7 @@ def snippets(path):
 
 def test_moving_guide_quotes_the_examples():
     programs = "".join(path.read_text() for path in SDK.glob("examples/moving/*.py"))
-    for snippet in snippets(SDK / "../../docs/guides/moving.md"):
+    for snippet in snippets(SDK / "../../docs/guides/text-protocol.md"):
         assert snippet in programs
 
 

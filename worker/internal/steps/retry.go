@@ -1,6 +1,6 @@
 package steps
 
-// This file has the rules of "What a retry repeats" in docs/reference/passes.md. A step is repeated by dropping its
+// This file has the rules of "What a retry repeats" in docs/guides/workflows.md. A step is repeated by dropping its
 // failure from the journal.
 
 import (

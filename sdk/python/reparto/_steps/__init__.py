@@ -10,5 +10,5 @@ through these parts:
 - `failures` notes what follows an error. A replay makes `copies` from stored `descriptions`.
 
 When the handler has returned, `ending` applies the rules of `forgetting`, which select the steps
-that a retry repeats. docs/reference/passes.md states these rules.
+that a retry repeats. docs/guides/workflows.md states these rules.
 """

@@ -1,4 +1,4 @@
-// What a retry repeats. docs/reference/passes.md has these rules, which all SDKs share.
+// What a retry repeats. docs/guides/workflows.md has these rules, which all SDKs share.
 
 import { isInstance } from "../../causes.js";
 import { quote } from "../../check.js";

@@ -1,5 +1,5 @@
 // For handlers that ask more of an error than its copy has: `instanceof` with a class that is not declared, or a member
-// that was left out. The rules are in docs/reference/passes.md.
+// that was left out. The rules are in docs/guides/workflows.md.
 
 import { noteTest, type ClassTests } from "./class-tests.js";
 

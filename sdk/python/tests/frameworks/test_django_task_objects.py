@@ -56,6 +56,16 @@ def test_task_names_its_function(shop: Project) -> None:
     shop.shell(IMPORTS + NAMES)
 
 
+CHANGES = """
+for name in "name", "retry_on", "retry_database_errors", "retry_while_running":
+    pytest.raises(TypeError, flaky.using, **{name: None}).match(f"keyword argument .{name}")
+"""
+
+
+def test_using_refuses_the_options_of_a_worker(shop: Project) -> None:
+    shop.shell(IMPORTS + CHANGES)
+
+
 IDS = """
 id = uuid.uuid4()
 assert echo.using(id=id).enqueue().id == echo.get_result(id).id == str(id)

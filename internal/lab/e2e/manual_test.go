@@ -22,7 +22,9 @@ import (
 func TestManual_Commands_PrintWhatThePageShows(t *testing.T) {
 	testkit.Long(t)
 	t.Parallel()
-	pages := []string{"README.md", "docs/start/tutorial.md", "docs/guides/text-protocol.md", "docs/guides/job-dependencies.md"}
+	pages := []string{
+		"README.md", "docs/start/tutorial.md", "docs/guides/grpc.md", "docs/guides/text-protocol.md", "docs/guides/job-dependencies.md",
+	}
 	for _, page := range testkit.Scale(pages[:1], pages[1:]) {
 		t.Run(filepath.Base(page), func(t *testing.T) {
 			steps := stepsOf(t, page)
@@ -162,7 +164,7 @@ func (term *terminal) startJob(command string) {
 		term.balancer = p
 		p.WaitLine(`listening for gRPC`)
 		term.addresses = strings.NewReplacer("localhost 8888", "127.0.0.1 "+p.WaitLine(`listening for clients.*address=\S+:(\d+)`)[1],
-			"localhost:8889", p.WaitLine(`listening for workers.*address=(\S+)`)[1])
+			"localhost:8889", p.WaitLine(`listening for workers.*address=(\S+)`)[1], "localhost:9090", "unix:grpc.sock")
 	} else {
 		term.workers = append(term.workers, p)
 		p.WaitLine(`msg=registered`)

@@ -86,7 +86,7 @@ func TestRetry_InnocentTaskOfLostWorkers_RunsAgain(t *testing.T) {
 	s.want("reparto wait innocent", "data")
 }
 
-func TestBlobCollection_ThreeObjects_DeletesOnlyTheOldOneWithoutATask(t *testing.T) {
+func TestBlobCollection_ThreeObjects_DeletesThoseOfDeletedJobsAtAnyAge(t *testing.T) {
 	testkit.Long(t)
 	t.Parallel()
 	s := newShell(t)
@@ -103,7 +103,7 @@ func TestBlobCollection_ThreeObjects_DeletesOnlyTheOldOneWithoutATask(t *testing
 	s.run(dryRun)
 	s.want(objects, "deleted kept recent")
 	s.run(strings.Replace(dryRun, "--dry-run", "", 1))
-	s.want(objects, "kept recent")
+	s.want(objects, "kept")
 	s.start("reparto-worker")
 	s.run("reparto wait -o result kept; cmp large result")
 }

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	_ "reparto/internal/test/testkit/surroundings"
 )
 
 // A verdict is a T that keeps its failure.

@@ -106,7 +106,8 @@ const countFailures = `
 // TestConnectWeb_OfflineDuringRunTask_TaskRunsOnce runs the script of docs/guides/http.md. Its
 // stored task gets a function that the test controls, and ends while the browser is offline.
 func TestConnectWeb_OfflineDuringRunTask_TaskRunsOnce(t *testing.T) {
-	script := regexp.MustCompile("(?s)```js\n( *import [^\n]*@connectrpc.*?)```").FindStringSubmatch(readFile(t, "../../../docs/guides/http.md"))[1]
+	guide := readFile(t, "../../../docs/guides/http.md")
+	script := regexp.MustCompile("(?s)```js\n( *import [^\n]*@connectrpc.*?)```").FindStringSubmatch(guide)[1]
 	// Chromium's emulation refuses only new requests. A proxy breaks the one that waits.
 	proxy := httptest.NewUnstartedServer(nil)
 	t.Cleanup(proxy.Close)

@@ -1,5 +1,5 @@
 apiVersion: v2
 name: reparto
 description: Balancers of Reparto, and workers that scale with their tasks
-version: 0.13.0-dev
+version: 0.14.0-dev
 kubeVersion: ">=1.30.0-0"

@@ -13,7 +13,7 @@ import (
 var version, commit string
 
 // Development is the version of a build that is on its way to the next release.
-const Development = "v0.13.0-dev"
+const Development = "v0.14.0-dev"
 
 // Version returns the program's version for people: the version of the release or
 // build, the commit, and the Go version.

@@ -4,7 +4,7 @@ import { Code } from "@connectrpc/connect";
 import { NoVerdict } from "./errors.js";
 
 /** A balancer announces it if it is of this release or a later one, and no older one shares its store. */
-export const RELEASE = "0.13";
+export const RELEASE = "0.14";
 
 /** Throws unless the names that the balancer at `url` announces include the release. */
 export function requireRelease(url: string, features: readonly string[]): void {

@@ -5,7 +5,7 @@ from collections.abc import Container
 from .._errors import Code, NoVerdict
 
 #: A balancer of this release or a later one announces it, unless an older one shares its store.
-RELEASE = "0.13"
+RELEASE = "0.14"
 
 GET_SERVER_INFO = "AdminService/GetServerInfo"
 

@@ -65,7 +65,7 @@ func (c *Cluster) cancelForPeer(ctx context.Context, journal uint32, m *message)
 // its home was handed over.
 func (c *Cluster) isElsewhere(r *task.Record) bool {
 	held, _ := c.journalState(r.Journal.ID)
-	return !r.State.Terminal() && !held && !c.local.Holds(r.ID)
+	return !r.State.Terminal() && !held && !c.local.HoldsStored(r.ID)
 }
 
 // holderName returns the name of the balancer that holds a journal, for messages.

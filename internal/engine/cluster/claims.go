@@ -73,7 +73,7 @@ func (c *Cluster) hasLoadedAll() bool {
 func (c *Cluster) absentByJournal(ctx context.Context, worker *dispatch.Registration) map[uint32][]dispatch.Claim {
 	byID := map[string][]dispatch.Claim{}
 	for _, claim := range worker.Running {
-		if task.CheckID(claim.TaskID) == nil && !c.local.Holds(claim.TaskID) {
+		if task.CheckID(claim.TaskID) == nil && !c.local.HoldsStored(claim.TaskID) {
 			byID[claim.TaskID] = append(byID[claim.TaskID], claim)
 		}
 	}
@@ -184,7 +184,7 @@ func (w *claimWait) warnOfRunning() {
 // isOver reports whether there is no reason left to wait for the reconnecting worker's tasks: this balancer has them
 // all, has finished loading the previous balancer's tasks, or is itself shutting down.
 func (w *claimWait) isOver() bool {
-	for len(w.absent) > 0 && w.c.local.Holds(w.absent[0].TaskID) {
+	for len(w.absent) > 0 && w.c.local.HoldsStored(w.absent[0].TaskID) {
 		w.absent = w.absent[1:]
 	}
 	_, loaded := w.c.journalState(w.journal)

@@ -84,6 +84,23 @@ func TestAwaitClaimed_LongDrainOfTheHolder_OnlyARunningTaskWaitsForItsEnd(t *tes
 	})
 }
 
+func TestAwaitClaimed_RepeatedEnqueueIsBeingWritten_WaitsForTheOriginal(t *testing.T) {
+	withClaim(t, func(t *testing.T, holder, other *balancer, claims []dispatch.Claim) {
+		other.store.slowWrite.Store(true)
+		var repeating sync.WaitGroup
+		defer repeating.Wait()
+		repeating.Go(func() { other.Enqueue(t.Context(), []dispatch.Enqueuing{{Task: durable("t")}}) })
+		synctest.Wait()
+		if !other.Holds("t") {
+			t.Fatal("the repeat is not in memory during its write")
+		}
+		holder.drainFor(t, 0)
+		if took, _ := other.awaitClaimed(t, claims); !other.HoldsStored("t") {
+			t.Errorf("the worker is admitted after %v, before the adoption", took)
+		}
+	})
+}
+
 func TestAwaitClaimed_ReplacedBalancerLosesTheStore_WaitsForItsLease(t *testing.T) {
 	withClaim(t, func(t *testing.T, holder, other *balancer, claims []dispatch.Claim) {
 		if _, err := holder.c.FindReplacement(t.Context()); err != nil {

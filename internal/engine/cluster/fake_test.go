@@ -29,6 +29,7 @@ type sharedStore struct {
 	cut        atomic.Bool
 	mute       atomic.Bool  // only Beat fails
 	unsure     atomic.Bool  // only Write fails, after it has taken effect
+	slowWrite  atomic.Bool  // Write takes a second
 	unsureMove atomic.Bool  // the same for MoveHomes
 	slowDone   atomic.Bool  // Done takes a second
 	noDone     atomic.Bool  // only Done fails
@@ -68,6 +69,9 @@ func (s *sharedStore) Write(ctx context.Context, changes []task.Change) ([]task.
 	s.others.Add(1)
 	if err := s.reach(); err != nil {
 		return nil, err
+	}
+	if s.slowWrite.Load() {
+		time.Sleep(time.Second)
 	}
 	if s.failsOver.Load() {
 		s.recoveries.Add(1)

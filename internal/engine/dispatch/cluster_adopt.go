@@ -225,6 +225,15 @@ func (d *Dispatcher) Holds(id string) bool {
 	return held
 }
 
+// HoldsStored is Holds, but ignores a new task that the store may yet refuse. Such a task may be the repeat of an
+// Enqueue whose original another balancer holds.
+func (d *Dispatcher) HoldsStored(id string) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	_, held := d.state.Find(id)
+	return held && !d.state.MayHide(id)
+}
+
 // SawRunning reports whether a session of this balancer has held one of the claimed attempts.
 func (d *Dispatcher) SawRunning(claims []Claim) bool {
 	d.mu.Lock()

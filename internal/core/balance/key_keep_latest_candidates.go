@@ -197,6 +197,15 @@ func (r *candidate) precedesSubmitted() bool {
 	return newest != nil && r.precedes(newest)
 }
 
+// isFirstBlocked reports whether r is the first task of its key that waits for an older one. Only tasks in memory
+// block others, so each such r has its own older task in memory. It returns false if r is nil.
+func (r *candidate) isFirstBlocked() bool {
+	if r == nil || len(r.of.blocked) == 0 {
+		return false
+	}
+	return r.of.blocked[0] == r && r.blocker() != nil
+}
+
 // block adds r to the list of tasks that wait for an older task with the same key. unblock removes r from that list.
 func (r *candidate) block() { r.of.blocked = append(r.of.blocked, r) }
 

@@ -118,6 +118,32 @@ func TestKeepLatest_DueCallbacksWaitForARunningTask_BecomeColdAgain(t *testing.T
 	}
 }
 
+func TestKeepLatest_OlderTaskEndsWhileMemoryIsFull_TheNextStartsAtOnce(t *testing.T) {
+	waiters := map[string]func(*task.Task){
+		"submitted": func(tk *task.Task) { tk.Durable.Submitted = true },
+		"callback":  func(tk *task.Task) { tk.ID = task.CallbackID(tk.ID, "") },
+	}
+	for name, change := range waiters {
+		t.Run(name, func(t *testing.T) {
+			r := newColdRig(t, Options{Window: 1, MaxWarmTasks: 16})
+			r.s.LimitFunction(r.now, "f", latest)
+			r.join("f", 2, 0)
+			r.enqueue(r.task(0, "k"))
+			r.fillWarm()
+			next := r.task(1, "k")
+			change(next)
+			r.enqueue(next)
+			if len(r.started["f"]) != 1 {
+				t.Fatalf("%v have started beside the older task", r.started["f"])
+			}
+			r.drain()
+			if len(r.started["f"]) != 2 {
+				t.Errorf("only %v has started", r.started["f"])
+			}
+		})
+	}
+}
+
 func TestCold_DueBacklogHasNoWorker_DelaysNoOtherFunction(t *testing.T) {
 	const warm = 16
 	r := newColdRig(t, Options{Window: 1, MaxWarmTasks: warm})

@@ -21,6 +21,7 @@ const (
 	unsureStore // the store has refused it, or may have another task of its ID
 	aboutToEnd  // a bulk action is about to cancel it
 	awaitedHere // a task that is not durable waits for its end; see KeepLatest.MustStore
+	nextOfKey   // the end of an older task lets it start, and can't wake a cold task; see candidate.isFirstBlocked
 )
 
 // pinned returns why a durable task in the tables can't become cold.
@@ -40,6 +41,8 @@ func pinned(e *entry) pin {
 		return aboutToEnd
 	case e.candidate().precedesSubmitted():
 		return awaitedHere
+	case e.candidate().isFirstBlocked():
+		return nextOfKey
 	}
 	return notPinned
 }

@@ -23,7 +23,7 @@ var knownFaults = []knownFault{
 	{"a key whose queue runs empty forgets its turns", 131000375, []promise{turnsAreTaken}, besideForgottenKey},
 	{"a key or an owner gets a few turns too many with little memory or one slot", 551, []promise{turnsAreTaken}, nil},
 	{"a task in a full memory is overtaken by a lower priority", 131000149, []promise{priorityCounts}, waitsInOverflow},
-	{"a cold task under keep-latest waits for its next read beside a free slot", 7000185, []promise{workStarts}, nil},
+	{"a further blocked task under keep-latest waits for its next read beside a free slot", 0, []promise{workStarts}, nil},
 	{"cold children are cancelled late if many parents end on a slow disk", 92000361, []promise{endsWithParent}, nil},
 	{"an adopter frees a stopped handler's place at a drain", 131000546, []promise{limitsHold}, besideDrainedOrphan},
 	{"an unrecorded expiry before an outage gets the grace", 131000009, []promise{inItsTime}, expiredBeforeOutage},

@@ -74,9 +74,14 @@ func (h *history) cart(id string) *cart {
 
 func (c *cart) live(ctx context.Context, t worker.Task) ([]byte, error) {
 	var got []string
-	_, err := worker.Start(ctx, "left", worker.ChildTask{Function: "never", Delay: reminderDelay / 3})
-	err = errors.Join(err, worker.OnAbort(ctx, "undo", worker.ChildTask{Function: "never"}))
-	if err = errors.Join(err, json.Unmarshal(t.Payload, &got)); err != nil {
+	// Return a refusal at once. After a further call it would be a kept failure, which each retry gets again.
+	if _, err := worker.Start(ctx, "left", worker.ChildTask{Function: "never", Delay: reminderDelay / 3}); err != nil {
+		return nil, err
+	}
+	if err := worker.OnAbort(ctx, "undo", worker.ChildTask{Function: "never"}); err != nil {
+		return nil, err
+	}
+	if err := json.Unmarshal(t.Payload, &got); err != nil {
 		return nil, err
 	}
 	for turn := range turnsInLife {

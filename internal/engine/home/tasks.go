@@ -1,7 +1,6 @@
 package home
 
 import (
-	"cmp"
 	"context"
 	"errors"
 
@@ -37,7 +36,7 @@ func (r *Router) RetryTask(ctx context.Context, id string, opt dispatch.RetryOpt
 }
 
 func (r *Router) retryHere(ctx context.Context, q request) (*task.Record, error) {
-	return r.Dispatcher.RetryTask(ctx, cmp.Or(q.Retry, q.Repair), dispatch.RetryOptions{
+	return r.Dispatcher.RetryTask(ctx, q.Retry, dispatch.RetryOptions{
 		UnlessOutdated: q.UnlessOutdated, Delay: q.Delay,
 		Limits: task.RetryLimits{NoRepeats: q.NoRepeats, NoUndone: q.NoUndone},
 		Retry: task.Retry{

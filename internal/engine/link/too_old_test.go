@@ -11,6 +11,7 @@ import (
 	linkpb "reparto/gen/reparto/link/v1"
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/test/testkit"
+	"reparto/internal/wire/feature"
 )
 
 func TestLink_PeerIsOlderThanTheFloor_ExchangesNoTasksUntilItIsUpgraded(t *testing.T) {
@@ -43,17 +44,17 @@ func TestLink_PeerIsOlderThanTheFloor_ExchangesNoTasksUntilItIsUpgraded(t *testi
 			time.Sleep(reportInterval)
 		}
 
-		ofSix := []string{"signals", "clean-up", "omit-result", "receive-any", "wait-order", "begin-again"}
-		converse(1, ofSix)
-		converse(2, ofSix)
+		beforeLast := append(feature.Announced(feature.Number-2), "unique")
+		converse(1, beforeLast)
+		converse(2, beforeLast)
 		if answers.Load() != 0 || tasks.Load() != 0 {
 			t.Errorf("the old peer got %d answers and %d tasks", answers.Load(), tasks.Load())
 		}
-		if got := strings.Count(log.String(), "older than 0.7.0"); got != 1 {
+		if got := strings.Count(log.String(), "is too old"); got != 1 {
 			t.Errorf("the log names the cause %d times:\n%s", got, log.String())
 		}
 
-		converse(3, append(ofSix, "unique")) // as 0.12.0 does
+		converse(3, feature.Announced(feature.Number-1))
 		if answers.Load() != 1 || tasks.Load() != 1 {
 			t.Errorf("the upgraded peer got %d answers and %d tasks", answers.Load(), tasks.Load())
 		}

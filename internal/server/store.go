@@ -43,7 +43,7 @@ func (s *Server) openStore(ctx context.Context, o *dispatch.Options) (closeStore
 		if err != nil {
 			return nil, err
 		}
-		s.postgres, s.origin = p, &storeOrigin{taggedStore: p}
+		s.postgres = p
 		return s.share(p, o)
 	default:
 		o.Store, o.WorkerWait = memory.New(), min(o.WorkerWait, firstWorkerWait)

@@ -73,6 +73,6 @@ func (s *Server) openFile(ctx context.Context, dir string, o *dispatch.Options) 
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("%w: %w", ErrStore, err), f.Close())
 	}
-	s.origin = &storeOrigin{f, place}
+	s.dataPath = place
 	return f.Close, nil
 }

@@ -31,10 +31,6 @@ type Origin struct {
 	Settings func() dispatch.SettingStore
 	// Place differs between the store and the copies that can be told from it: a dump, or files under another path.
 	Place string
-	// Directory is the path of a data directory, and empty for a database.
-	Directory string
-	// PredatesTags is true if a release that wrote no tags has created the store.
-	PredatesTags bool
 }
 
 // Claim makes sure that no copy of a store of tasks collects with the same tag. A snapshot can't tell itself from its

@@ -3,8 +3,6 @@ package payloads
 import (
 	"context"
 	"crypto/rand"
-	"crypto/sha256"
-	"encoding/base32"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -15,8 +13,8 @@ import (
 	"reparto/internal/engine/dispatch"
 )
 
-// claimSetting is the name of the claimRecord among the settings of the kind task.BlobTag. It sorts after the name of
-// dispatch.RandomSetting, since 0.12.0 reads the first setting of the kind.
+// claimSetting is the name of the claimRecord among the settings of the kind task.BlobTag. A store that 0.12.0 or 0.13.0
+// has used has one more setting of that kind, which is not read.
 const claimSetting = "mark"
 
 // claimRecord is what a store of tasks keeps about its tag. It is stored as JSON.
@@ -24,7 +22,7 @@ type claimRecord struct {
 	Tag string `json:"tag"`
 	// Place is the Origin.Place at which the store has taken Tag.
 	Place string `json:"place"`
-	// Untagged is true while the store may own the objects of releases that wrote no tag.
+	// Untagged is true while the store owns the objects of releases that wrote no tag. Only 0.13.0 has set it.
 	Untagged bool `json:"untagged,omitzero"`
 	// Retired is the tag that the store gave up last, because a copy had it too.
 	Retired string `json:"retired,omitzero"`
@@ -57,8 +55,8 @@ func (c *Claim) tryLoad(ctx context.Context) (r claimRecord, err error) {
 		return r, err
 	}
 	i := slices.IndexFunc(settings, func(s task.Setting) bool { return s.Name == claimSetting })
-	if i < 0 {
-		return c.create(ctx, len(settings) == 0 && !c.origin.PredatesTags)
+	if i < 0 { // the store is new, or too old to show whether it is a copy
+		return c.takeNewTag(ctx, r, "")
 	}
 	r.body = settings[i].Body
 	if err := json.Unmarshal(r.body, &r); err != nil {
@@ -72,20 +70,6 @@ func (c *Claim) tryLoad(ctx context.Context) (r claimRecord, err error) {
 		c.log.Warn("the store of tasks was copied or moved, so its earlier objects in the blob store count as foreign")
 	}
 	return r, err
-}
-
-// create stores the first record. Its tag is the one that 0.12.0 derives, and that its objects have.
-func (c *Claim) create(ctx context.Context, isNewStore bool) (claimRecord, error) {
-	random, err := dispatch.RandomSetting(ctx, c.origin.Settings(), task.BlobTag)
-	if err != nil {
-		return claimRecord{}, err
-	}
-	digest := sha256.Sum256(append([]byte(c.origin.Directory), random...))
-	tag := base32.StdEncoding.EncodeToString(digest[:])[:tagLength]
-	if isNewStore {
-		c.invented.Store(&tag)
-	}
-	return c.save(ctx, claimRecord{Tag: tag, Place: c.origin.Place, Untagged: c.origin.PredatesTags})
 }
 
 func (c *Claim) takeNewTag(ctx context.Context, old claimRecord, retired string) (claimRecord, error) {

@@ -23,9 +23,8 @@ import (
 
 // taskStore has the settings and the task IDs of a store of tasks.
 type taskStore struct {
-	place    string
-	predates bool
-	failing  atomic.Bool
+	place   string
+	failing atomic.Bool
 
 	mu       sync.Mutex
 	settings map[string][]byte
@@ -38,11 +37,19 @@ func newTaskStore() *taskStore {
 	return &taskStore{place: "production", settings: map[string][]byte{}, tasks: map[string]bool{}}
 }
 
+// storeOwningUntagged returns a store with the record that 0.13.0 has given to one from before tags.
+func storeOwningUntagged() *taskStore {
+	s := newTaskStore()
+	s.settings["key"] = []byte("abc")
+	s.settings[claimSetting] = []byte(`{"tag":"XJ4BNP4P","place":"production","untagged":true}`)
+	return s
+}
+
 // snapshot returns a copy that has the same place, and has lost its tasks.
 func (s *taskStore) snapshot() *taskStore {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return &taskStore{place: s.place, predates: s.predates, settings: maps.Clone(s.settings), tasks: map[string]bool{}}
+	return &taskStore{place: s.place, settings: maps.Clone(s.settings), tasks: map[string]bool{}}
 }
 
 func (s *taskStore) ReadSettings(_ context.Context, r task.SettingRange) (found []task.Setting, _ error) {
@@ -111,7 +118,7 @@ func withBucket(t *testing.T, test func(*testing.T, *bucket)) {
 }
 
 func (b *bucket) open(s *taskStore) *Payloads {
-	origin := Origin{Settings: func() dispatch.SettingStore { return s }, Place: s.place, PredatesTags: s.predates}
+	origin := Origin{Settings: func() dispatch.SettingStore { return s }, Place: s.place}
 	return New(b, Options{Known: s.known, Claim: NewClaim(b, origin, slog.New(slog.DiscardHandler))})
 }
 
@@ -207,8 +214,7 @@ func TestClaim_SnapshotIsOlderThanTheMarkOfAStoppedOriginal_DeletesNothing(t *te
 
 func TestClaim_CopyInAnotherPlace_TakesANewTagAndLeavesTheOriginalItsOwn(t *testing.T) {
 	withBucket(t, func(t *testing.T, b *bucket) {
-		original := newTaskStore()
-		original.predates = true
+		original := storeOwningUntagged()
 		production, stop := b.start(original)
 		tag := production.KnownTag()
 		b.addOld("needed", tag, original)
@@ -231,9 +237,8 @@ func TestClaim_CopyInAnotherPlace_TakesANewTagAndLeavesTheOriginalItsOwn(t *test
 
 func TestClaim_StoreOfTheLastRelease_KeepsItsTagAndCollectsOnceItsMarkHasStood(t *testing.T) {
 	withBucket(t, func(_ *testing.T, b *bucket) {
-		s := newTaskStore()
-		s.predates, s.settings["key"] = true, []byte("abc")
-		b.addOld("tagged", "XJ4BNP4P", nil) // 0.12.0 derives this from that key
+		s := storeOwningUntagged()
+		b.addOld("tagged", "XJ4BNP4P", nil)
 		b.addOld("untagged", "", nil)
 
 		b.start(s)
@@ -243,14 +248,27 @@ func TestClaim_StoreOfTheLastRelease_KeepsItsTagAndCollectsOnceItsMarkHasStood(t
 	})
 }
 
-func TestClaim_TwoStoresThatPredateTags_LeaveUntaggedObjectsAlone(t *testing.T) {
+// The original runs a release that writes no marks, so nothing shows the copy that it is one.
+func TestClaim_CopyWithoutARecord_CollectsOnlyItsOwnObjects(t *testing.T) {
 	withBucket(t, func(_ *testing.T, b *bucket) {
 		original := newTaskStore()
-		original.predates = true
-		copied := original.snapshot()
+		original.settings["key"] = []byte("abc")
+		b.addOld("tagged", "XJ4BNP4P", original) // 0.12.0 derives this from that key
 		b.addOld("untagged", "", original)
-		b.start(copied)
-		b.start(original)
+
+		staging, _ := b.start(original.snapshot())
+		b.addOld("left", staging.KnownTag(), nil)
+
+		b.wantAfter(2*time.Hour, "tagged", "untagged")
+	})
+}
+
+func TestClaim_AnotherStoreHasMarks_UntaggedObjectsStay(t *testing.T) {
+	withBucket(t, func(_ *testing.T, b *bucket) {
+		other := newTaskStore()
+		b.addOld("untagged", "", other)
+		b.start(other)
+		b.start(storeOwningUntagged())
 		b.wantAfter(time.Hour, "untagged")
 	})
 }

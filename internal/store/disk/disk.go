@@ -37,6 +37,5 @@ type Options struct {
 type Store interface {
 	Inspect(context.Context) error
 	Checkpoint(context.Context) (directory string, err error)
-	PredatesBlobTags(context.Context) (bool, error)
 	Close() error
 }

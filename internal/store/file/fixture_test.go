@@ -141,7 +141,7 @@ func keysOf(t *testing.T, s *Store) (keys []string) {
 	}
 	defer it.Close()
 	for ok := it.First(); ok; ok = it.Next() {
-		if k := string(it.Key()); k != numberKey && k != epochKey && k != versionKey && k != indexedKey && k != groupedKey && k != unlinkedKey && k != taggedKey && k != uncheckedKey && !strings.HasPrefix(k, segmentPrefix) {
+		if k := string(it.Key()); k != numberKey && k != epochKey && k != versionKey && k != indexedKey && k != groupedKey && k != unlinkedKey && k != "z" && k != uncheckedKey && !strings.HasPrefix(k, segmentPrefix) {
 			keys = append(keys, k)
 		}
 	}

@@ -126,20 +126,3 @@ func TestOpen_TasksOnlyInTheLog_AreSeenByEachStep(t *testing.T) {
 		t.Errorf("%d of %d steps have seen the tasks", seeing, format-oldestReadable)
 	}
 }
-
-func TestPredatesBlobTags_Restarts_OnlyAnUpgradedStoreDoes(t *testing.T) {
-	for _, upgraded := range []bool{false, true} {
-		disk := vfs.NewMem()
-		s := openIn(t, Options{FS: disk})
-		if db := s.current.Load().db; upgraded {
-			succeed(t, db.Delete([]byte(taggedKey), pebble.NoSync), db.Flush())
-		}
-		for range 2 {
-			succeed(t, s.Close())
-			s = openIn(t, Options{FS: disk})
-			if got, err := s.PredatesBlobTags(t.Context()); got != upgraded || err != nil {
-				t.Errorf("upgraded %t: %t, %v", upgraded, got, err)
-			}
-		}
-	}
-}

@@ -34,7 +34,7 @@ import (
 //	                     Values in p/ and o/ may refer to one; see segments
 //	i                    the key of the next record that the indexer must add, or indexedAll
 //	h                    the same for the groups W, L and O, or noGroups
-//	z                    present unless a release before 0.12.0 has created the store
+//	z                    reserved: 0.12.0 and 0.13.0 have written it
 //	v                    the format of the database
 //	e                    the epoch of the commits; see segment.Mark
 //	w                    the number of the last commit
@@ -66,7 +66,6 @@ const (
 	finishedPrefix   = "d/"
 	indexedKey       = "i"
 	groupedKey       = "h"
-	taggedKey        = "z"
 	resultPrefix     = "o/"
 	messagePrefix    = "m/"
 	notePrefix       = "a/"

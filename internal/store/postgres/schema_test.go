@@ -167,21 +167,14 @@ func TestOpen_PoolOfPgBouncerIsFull_NamesIt(t *testing.T) {
 	}
 }
 
-func TestPredatesBlobTags_EachOrigin_OnlyUpgradedTablesDo(t *testing.T) {
+func TestCreate_EmptyDatabaseWithABlobTag_DropsTheTag(t *testing.T) {
 	t.Parallel()
-	emptied, imported := ofVersion(t, 10), ofVersion(t, 10)
-	closeStore(t, open(t, emptied, "a"))
-	execute(t, emptied, "TRUNCATE reparto.meta, reparto.journal, reparto.outcome, reparto.setting")
+	imported := ofVersion(t, 10)
 	execute(t, imported, "TRUNCATE reparto.outcome", "INSERT INTO reparto.setting VALUES (22, 'key', 'tag')")
 	filling, err := Create(t.Context(), imported, Options{})
 	check(t, err)
 	check(t, filling.Complete())
 	if n := ask(t, session(t, imported), "SELECT count(*) FROM reparto.setting WHERE kind = 22"); n != "0" {
 		t.Error("an import keeps the tag of the empty database")
-	}
-	for url, want := range map[string]bool{database(t): false, ofVersion(t, 10): true, emptied: false, imported: false} {
-		if got, err := open(t, url, "a").PredatesBlobTags(t.Context()); got != want || err != nil {
-			t.Errorf("%s: %t, %v", url, got, err)
-		}
 	}
 }

@@ -327,6 +327,7 @@ func TestForwardGRPC_WrongFlags_AreWrongUsage(t *testing.T) {
 		"grpc://me:secret@localhost:1":                  "--forward-token-file",
 		local + "/shop.Cart":                            "SERVICE=grpc://",
 		local + "," + local:                             "two URLs",
+		"=" + local:                                     "the list of services before = is empty",
 		local + ",localhost:2":                          "two hosts",
 		"shop.Cart/Add=" + local:                        "without a method",
 		"shop.Cart,=" + local:                           "invalid service",

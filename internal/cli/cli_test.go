@@ -73,14 +73,14 @@ func TestFlags_Environment_OverridesDefaultsOnly(t *testing.T) {
 	if code := s.run(t, "sub", "--slots", "9"); code != OK {
 		t.Fatalf("exit code %d: %s", code, &s.stderr)
 	}
-	if s.slots != 9 || s.wait != 3*time.Minute || s.id != "" || len(s.labels) != 2 || s.labels["b"] != "x=y" || len(s.execs) != 2 || s.execs[0] != "one=a,b" {
+	if s.slots != 9 || s.wait != 3*time.Minute || s.id != "none" || len(s.labels) != 2 || s.labels["b"] != "x=y" || len(s.execs) != 2 || s.execs[0] != "one=a,b" {
 		t.Errorf("got %+v", s)
 	}
 }
 
 func TestEnvironment_InvalidValue_IsNamed(t *testing.T) {
 	for _, c := range []struct{ name, value string }{
-		{"REPARTO_SLOTS", "many"}, {"REPARTO_SLOTS", ""}, {"REPARTO_DRAIN_TIMEOUT", "5"}, {"REPARTO_LABEL", "novalue"},
+		{"REPARTO_SLOTS", "many"}, {"REPARTO_DRAIN_TIMEOUT", "5"}, {"REPARTO_LABEL", "novalue"},
 		{"REPARTO_LABEL", "a=1\na=2"}, {"REPARTO_LOG", "xml"}, {"REPARTO_LOG_LEVEL", "loud"},
 	} {
 		t.Run(c.name, func(t *testing.T) {

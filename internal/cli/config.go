@@ -153,8 +153,10 @@ func resolve(ctx context.Context, flags *pflag.FlagSet, read func(name string) (
 		return nil, applyEnv(flags)
 	}
 	c.overrides = overriddenVariables(flags)
-	err := c.resolve(ctx, flags, read)
-	return c.overrides, err
+	if err := c.resolve(ctx, flags, read); err != nil {
+		return nil, err
+	}
+	return c.overrides, refuseLostProtection(flags, c.overrides)
 }
 
 func (c *Config) resolve(ctx context.Context, flags *pflag.FlagSet, read func(name string) ([]byte, error)) error {

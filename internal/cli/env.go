@@ -47,8 +47,7 @@ func repeatable(f *pflag.Flag) bool {
 	return slice || pairs
 }
 
-// applyEnv sets the flags that were not given from the environment. A variable that is
-// set to an empty value counts as well.
+// applyEnv sets the flags that were not given from the environment.
 func applyEnv(flags *pflag.FlagSet) (err error) {
 	flags.VisitAll(func(f *pflag.Flag) {
 		if err == nil && !f.Changed && fromEnv(f) {

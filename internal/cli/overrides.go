@@ -29,9 +29,8 @@ func overriddenVariables(flags *pflag.FlagSet) (all []override) {
 		}
 		values := v.values(f)
 		same, err := holds(f, values, false)
-		// A shared variable of another type is for another command, and an empty one that is invalid sets nothing.
-		isForNobody := len(values) == 0 || err != nil && (v.shared || v.text == "")
-		if !same && !isForNobody {
+		isForAnotherCommand := v.shared && err != nil // it has another type there
+		if !same && !isForAnotherCommand {
 			all = append(all, override{"--" + f.Name, v.name})
 		}
 	})

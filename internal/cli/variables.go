@@ -79,7 +79,7 @@ func variableFor(flags *pflag.FlagSet, f *pflag.Flag) (v variable, isSet bool) {
 	if other, ok := annotation(f, variableNeeds); ok && !flags.Changed(other) {
 		return v, false
 	}
-	if text, ok := lookupVariable(variableOf(f)); ok {
+	if text, ok := lookupVariable(variableOf(f)); ok && !countsAsUnset(f, text) {
 		return variable{name: variableOf(f), text: text}, true
 	}
 	if _, ok := annotation(f, readsShared); !ok {
@@ -87,7 +87,8 @@ func variableFor(flags *pflag.FlagSet, f *pflag.Flag) (v variable, isSet bool) {
 	}
 	placeholder, _ := pflag.UnquoteUsage(f)
 	text, ok := lookupVariable(envName(f.Name))
-	return variable{name: envName(f.Name), text: text, shared: true}, ok && (placeholder != "FILE" || namesFile(text))
+	isSet = ok && !countsAsUnset(f, text) && (placeholder != "FILE" || namesFile(text))
+	return variable{name: envName(f.Name), text: text, shared: true}, isSet
 }
 
 // values returns the values that v gives to a flag.

@@ -8,6 +8,7 @@ package taskheader
 
 import (
 	"errors"
+	"slices"
 	"strings"
 
 	"google.golang.org/protobuf/types/known/durationpb"
@@ -96,6 +97,15 @@ var table = []Header{
 	{"Retention", Durable, func(t *Task, v string) error { return SetDuration(&t.Retention, v) }},
 	{"Failed-Retention", Durable, func(t *Task, v string) error { return SetDuration(&t.FailedRetention, v) }},
 }
+
+// needValues names the headers without which a task would run early, late or twice.
+var needValues = []string{"Task-Id", "Delay", "Run-At", "Expire-At", "After", "Unique"}
+
+// ErrEmpty refuses an empty value, such as that of an unset variable.
+var ErrEmpty = errors.New("is empty; give a value, or leave it out")
+
+// NeedsValue reports whether an empty value is refused. For other headers it counts as none.
+func (h Header) NeedsValue() bool { return slices.Contains(needValues, h.Name) }
 
 func orAdvise(err error, advice string) error {
 	if err != nil {

@@ -50,8 +50,12 @@ var functionHeaders = append(taskheader.Names(taskheader.HTTP), "Meta-"+anyName,
 // taskOf returns the task of a request to run a function, without its payload.
 func taskOf(r *http.Request, durable bool) (*taskheader.Task, error) {
 	const needsDurable = "needs a durable task; add Prefer: respond-async"
+	id, err := idempotencyKey(r)
+	if err != nil {
+		return nil, err
+	}
 	t := &taskheader.Task{}
-	t.Function, t.TaskId = parse.FromSegment(r.PathValue("function")), unquote(r.Header.Get("Idempotency-Key"))
+	t.Function, t.TaskId = parse.FromSegment(r.PathValue("function")), id
 	t.Metadata, t.OnFinish = metadataOf(r), callbackOf(r)
 	if t.OnFinish != nil && !durable {
 		return nil, badHeader("Reparto-On-Finish", needsDurable)
@@ -66,8 +70,8 @@ func taskOf(r *http.Request, durable bool) (*taskheader.Task, error) {
 			continue
 		}
 		given, err := option[taskheader.Task]{h.Name, h.Set}.apply(t, values)
-		if !given && h.Name == "After" { // as none, it would let the task run early
-			err = errors.New("is empty; give the IDs of the tasks to wait for, or leave it out")
+		if !given && h.NeedsValue() {
+			err = taskheader.ErrEmpty
 		}
 		if given && !durable && h.Use&taskheader.Submitted == 0 {
 			err = errors.New(needsDurable)
@@ -83,6 +87,16 @@ func taskOf(r *http.Request, durable bool) (*taskheader.Task, error) {
 		t.TimeToLive = t.Timeout
 	}
 	return t, nil
+}
+
+// idempotencyKey returns the ID that a request gives its task or signal; empty if it has no such header.
+func idempotencyKey(r *http.Request) (string, error) {
+	const name = "Idempotency-Key"
+	id := unquote(r.Header.Get(name))
+	if id == "" && r.Header[name] != nil {
+		return "", badHeader(name, taskheader.ErrEmpty.Error())
+	}
+	return id, nil
 }
 
 var waitParameter = option[time.Duration]{"wait", func(to *time.Duration, v string) (err error) {
@@ -155,8 +169,10 @@ func setTrue(condition *bool, value string) (err error) {
 // listOf returns the request for a list of tasks.
 func listOf(r *http.Request) (*pb.ListTasksRequest, error) {
 	query, req := r.URL.Query(), &pb.ListTasksRequest{Filter: &pb.TaskFilter{Metadata: map[string]string{}}}
-	if slices.Contains(query["key"], "") {
-		return nil, badParameter("key", emptyKey)
+	for _, name := range tenantConditions {
+		if slices.Contains(query[name], "") {
+			return nil, badParameter(name, emptyTenant)
+		}
 	}
 	for _, o := range listParameters {
 		if _, err := o.apply(req, query[o.name]); err != nil && (o.name == "state" || o.name == "page_size") {

@@ -103,11 +103,17 @@ func TestList_EachFilter_Selects(t *testing.T) {
 	if got := p.do("GET", "/v1/tasks?key=k", ""); got.code != 200 || strings.Contains(got.body, "order-1") {
 		t.Errorf("key=k: %d %s", got.code, got.body)
 	}
-	if got := p.do("GET", "/v1/tasks?key=", ""); got.code != 400 {
-		t.Errorf("an empty key: %d %s", got.code, got.body)
+	for _, tenant := range []string{"key", "owner"} {
+		if got := p.do("GET", "/v1/tasks?"+tenant+"=", ""); got.code != 400 {
+			t.Errorf("an empty %s: %d %s", tenant, got.code, got.body)
+		}
 	}
+	if got := p.do("GET", "/v1/tasks?owner=shop", ""); got.code != 200 || strings.Contains(got.body, "order-1") {
+		t.Errorf("another owner: %d %s", got.code, got.body)
+	}
+	tried = append(tried, "owner")
 	for _, c := range [][3]string{
-		{"state", "FAILED", "queued"}, {"function", "sum", "echo"}, {"owner", "", "shop"}, {"worker_id", "w1", "w2"}, {"reason", "NOT_A_NUMBER", "X"},
+		{"state", "FAILED", "queued"}, {"function", "sum", "echo"}, {"worker_id", "w1", "w2"}, {"reason", "NOT_A_NUMBER", "X"},
 		{"id_prefix", "order", "x"}, {"enqueued_from", "2020-01-01T00:00:00+01:00", "2200-01-01"}, {"enqueued_before", "2200-01-01+00:00Z", "2020-01-01"},
 		{"metadata", "room=a=b", "room=c"}, {"waiting", "", "true"}, {"error_type", "-", "KeyError"}, {"after", "", "x"},
 		{"manual", "", "true"}, {"parent", "", "x"}, {"parent_id", "", "x"}, {"no_parent", "true", "true&manual=true"},

@@ -24,10 +24,14 @@ type sentSignal struct {
 
 // sendSignal puts the body into the inbox of a task.
 func (b *Border) sendSignal(w http.ResponseWriter, r *http.Request) error {
+	id, err := idempotencyKey(r)
+	if err != nil {
+		return err
+	}
 	req := &pb.SendSignalRequest{
 		TaskId:   parse.FromSegment(r.PathValue("id")),
 		Name:     parse.FromSegment(r.PathValue("name")),
-		SignalId: unquote(r.Header.Get("Idempotency-Key")),
+		SignalId: id,
 	}
 	switch {
 	case len(r.Header.Values("Idempotency-Key")) > 1:

@@ -22,6 +22,7 @@ func TestSignalsAndRetry_EachRequest_GetsItsAnswer(t *testing.T) {
 		{"POST c/signals/order/paid", "", "", 200, `"existed": false`},
 		{"POST c/signals/message?signal_id=m2", "", "", 400, "Idempotency-Key"},
 		{"POST c/signals/message", "\xff", "", 400, "Idempotency-Key"},
+		{"POST c/signals/message", `""`, "", 400, "Idempotency-Key: is empty"},
 		{"POST c/signals/%ff", "", "", 400, "SIGNAL_NAME"},
 		{"POST c/signals/", "", "", 400, "SIGNAL_NAME"},
 		{"POST nothing/signals/message", "", "", 404, "TASK_NOT_FOUND"},
@@ -43,7 +44,11 @@ func TestSignalsAndRetry_EachRequest_GetsItsAnswer(t *testing.T) {
 		{"POST c/retry?repeat_failed=true", "", "", 200, "QUEUED"},
 	} {
 		method, path, _ := strings.Cut(c.request, " ")
-		got := p.do(method, "/v1/tasks/"+path, c.body, "Idempotency-Key: "+c.key)
+		var headers []string
+		if c.key != "" {
+			headers = append(headers, "Idempotency-Key: "+c.key)
+		}
+		got := p.do(method, "/v1/tasks/"+path, c.body, headers...)
 		if got.code != c.code || !strings.Contains(got.body, c.want) {
 			t.Errorf("%s: %d %s; want %d with %s", c.request, got.code, got.body, c.code, c.want)
 		}

@@ -57,14 +57,17 @@ type filterRequest interface {
 	GetFilter() *pb.TaskFilter
 }
 
-const emptyKey = "is empty, and would list the tasks of all keys; give a value, or remove it"
+// tenantConditions are the conditions that a listing refuses if they are empty.
+var tenantConditions = []string{"key", "owner"}
+
+const emptyTenant = "is empty, and would list the tasks of all tenants; give a value, or remove it"
 
 // oldestConditions are fields that every version of TaskFilter has. A filter that names them all comes from an
 // encoder that writes unset fields too.
 var oldestConditions = []protoreflect.Name{"state", "function", "owner", "worker_id", "reason", "id_prefix"}
 
 // refuseEmptyCondition refuses a condition that is in the JSON of req, and that decoding has turned into none. In a
-// request that changes nothing, it refuses only an empty key.
+// request that changes nothing, it refuses only those of tenantConditions.
 func refuseEmptyCondition(data []byte, req filterRequest) error {
 	var written struct {
 		Filter map[string]json.RawMessage `json:"filter"`
@@ -91,8 +94,10 @@ func refuseEmptyCondition(data []byte, req filterRequest) error {
 		return nil
 	}
 	if _, changes := req.(interface{ GetDryRun() bool }); !changes {
-		if string(written.Filter["key"]) == `""` {
-			return api.Invalid("filter", "key "+emptyKey)
+		for _, name := range tenantConditions {
+			if written.Filter[name] != nil && !filter.Has(fields.ByTextName(name)) {
+				return api.Invalid("filter", name+" "+emptyTenant)
+			}
 		}
 		return nil
 	}

@@ -49,11 +49,29 @@ func TestSlips_ThatWouldWidenAChange_AreRefusedByName(t *testing.T) {
 	withUnsetFields := protojson.MarshalOptions{EmitUnpopulated: true}.Format(
 		&pb.CancelTasksRequest{Filter: &pb.TaskFilter{Function: "f"}, DryRun: true})
 	answers(http.StatusOK, `"1"`, service+"CancelTasks", withUnsetFields, asJSON)
-	answers(http.StatusOK, "SCHEDULED", service+"ListTasks?dry_run=1", `{"filter":{"owner":"","key":null}}`, asJSON)
+	answers(http.StatusOK, "SCHEDULED", service+"ListTasks?dry_run=1", `{"filter":{"function":"","state":null}}`, asJSON)
 	unsetFields := protojson.MarshalOptions{EmitUnpopulated: true}.Format(&pb.ListTasksRequest{Filter: &pb.TaskFilter{}})
 	for _, method := range []string{"ListTasks", "ListFailureReasons"} {
-		answers(400, "key is empty", service+method, `{"filter":{"key":""}}`, asJSON)
+		for _, tenant := range []string{"key", "owner"} {
+			answers(400, tenant+" is empty", service+method, `{"filter":{"`+tenant+`":""}}`, asJSON)
+			answers(400, tenant+" is empty", service+method, `{"filter":{"`+tenant+`":null}}`, asJSON)
+		}
 	}
 	answers(http.StatusOK, "SCHEDULED", service+"ListTasks", unsetFields, asJSON)
 	answers(http.StatusOK, "CANCELLED", "/v1/tasks/a/cancel?dry_run=no", `{"dry_run":false,"note":"a, dry_run"}`)
+}
+
+func TestEmptyHeader_WithWhichATaskWouldRunEarlyOrTwice_IsRefused(t *testing.T) {
+	p := open(t, api.Options{}, Options{})
+	refused := []string{"Idempotency-Key", "Reparto-Run-At", "Reparto-Delay", "Reparto-Expire-At", "Reparto-Unique"}
+	for _, name := range refused {
+		got := p.do("POST", "/v1/functions/f", "", "Prefer: respond-async", name+": ")
+		if got.code != http.StatusBadRequest || !strings.Contains(got.body, name+": is empty") {
+			t.Errorf("%s: %d %s", name, got.code, got.body)
+		}
+	}
+	got := p.do("POST", "/v1/functions/f", "", "Prefer: respond-async", "Reparto-Key: ", "Reparto-Priority: ")
+	if got.code != http.StatusAccepted {
+		t.Errorf("other empty headers: %d %s", got.code, got.body)
+	}
 }

@@ -59,6 +59,7 @@ func (f *filterFlags) addTo(cmd *cobra.Command, balancer *cli.Peer, states ...cl
 	s.BoolVar(&f.manual, "manual", false, "only manual tasks")
 	withoutVariables(s, "waiting", "after", "parent", "no-parent", "manual")
 	s.Var(&f.metadata, "metadata", "only tasks with this metadata; may be given several times")
+	cli.ReadEmptyVariable(s, "owner")
 	cli.NoVariable(s, "metadata")                                                     // REPARTO_METADATA is for new tasks
 	cli.NoVariable(s, "key")                                                          // and so is REPARTO_KEY
 	_ = cmd.RegisterFlagCompletionFunc("function", complete(balancer, functionNames)) // the flags exist
@@ -103,8 +104,8 @@ func (f *filterFlags) check(flags *pflag.FlagSet) error {
 			return cli.Usagef("--%s=false can't leave out any tasks: remove it", name)
 		}
 	}
-	if flags.Changed("key") && f.key == "" {
-		return cli.Usagef("--key is empty, and would select all tasks: give a value, or remove it")
+	if err := refuseEmptyConditions(flags, "key", "owner"); err != nil {
+		return err
 	}
 	if flags.Changed("after") && f.after == "" {
 		return cli.Usagef("--after is empty: give the id of a task, or remove it")
@@ -120,19 +121,31 @@ func (f *filterFlags) checkForChange(flags *pflag.FlagSet) error {
 	if flags.Changed("counted-at") && time.Time(f.countedAt).IsZero() {
 		return cli.Usagef("--counted-at is empty: give the time that the dry run has printed, or remove it")
 	}
-	for _, name := range filterNames {
-		if !flags.Changed(name) {
-			continue
-		}
-		source, value := cmp.Or(cli.SetByVariable(flags, name), "--"+name), flags.Lookup(name).Value.String()
-		switch {
-		case value == "":
-			return cli.Usagef("%s is empty, and would select all tasks: give a value, or remove it", source)
-		case name == "newer-than" && f.newer <= 0, name == "older-than" && f.older < 0:
-			return cli.Usagef("%s is %s, and would select tasks of any age: give more than 0", source, value)
+	if err := refuseEmptyConditions(flags, filterNames...); err != nil {
+		return err
+	}
+	const anyAge = "%s is %s, and would select tasks of any age: give more than 0"
+	if flags.Changed("newer-than") && f.newer <= 0 {
+		return cli.Usagef(anyAge, sourceOf(flags, "newer-than"), flags.Lookup("newer-than").Value)
+	}
+	if f.older < 0 {
+		return cli.Usagef(anyAge, sourceOf(flags, "older-than"), flags.Lookup("older-than").Value)
+	}
+	return nil
+}
+
+func refuseEmptyConditions(flags *pflag.FlagSet, names ...string) error {
+	for _, name := range names {
+		if flags.Changed(name) && flags.Lookup(name).Value.String() == "" {
+			return cli.Usagef("%s is empty, and would select all tasks: give a value, or remove it", sourceOf(flags, name))
 		}
 	}
 	return nil
+}
+
+// sourceOf returns the variable that has set a flag, or else the flag with its dashes.
+func sourceOf(flags *pflag.FlagSet, name string) string {
+	return cmp.Or(cli.SetByVariable(flags, name), "--"+name)
 }
 
 // given returns the first flag of the filter that is set; "" if none is.
@@ -170,6 +183,7 @@ func withAll(cmd *cobra.Command, c *caller, done string, change func(*client.Cli
 	for _, name := range filterNames {
 		cli.VariableNeeds(cmd.Flags(), name, "all")
 	}
+	cli.ReadEmptyVariable(cmd.Flags(), filterNames...)
 	cli.OneValue(cmd.Flags(), filterNames...)
 	cli.OneValue(cmd.Flags(), "dry-run")
 	some := cmd.RunE

@@ -52,6 +52,9 @@ func newRun() *cobra.Command {
 		Example: "  client run --id order-8 --wait 5s sum 1,2\n  client run --follow summarize 'long text'", DisableFlagsInUseLine: true,
 		PreRun: warnOfLateFlag,
 		RunE: func(c *cobra.Command, args []string) error {
+			if err := refuseEmptyTaskFlags(c.Flags()); err != nil {
+				return err
+			}
 			function, payloads, err := f.payloadFlags.split(f.withPayload(args, &f.payloadFlags))
 			if err == nil && f.wait < 0 {
 				err = fmt.Errorf("--wait is %v; give more than 0", f.wait)

@@ -37,7 +37,29 @@ func TestAll_FilterThatWouldBeDropped_IsRefusedByName(t *testing.T) {
 		"--newer-than=1h", "--newer-than=60m", "--older-than=0", "--dry-run=false", "--dry-run")
 	t.Setenv("REPARTO_OWNER", "")
 	b.want(t, cli.Usage, `.*REPARTO_OWNER is empty.*`, "cancel", "--all", "--function=f")
-	b.want(t, cli.OK, `.*t +f .*SCHEDULED.*`, "list", "--owner=a", "--owner=")
+	b.want(t, cli.Usage, `.*REPARTO_OWNER is empty.*`, "list")
+	b.want(t, cli.Usage, `.*--owner is empty.*`, "list", "--owner=a", "--owner=")
+}
+
+func TestEmptyVariable_OfAFilter_OnlyAChangeRefusesIt(t *testing.T) {
+	b := startBalancer(t, nil)
+	b.want(t, cli.OK, `.*`, "enqueue", "--id=t", "--manual", "f", "1")
+	t.Setenv("REPARTO_FUNCTION", "")
+	b.want(t, cli.Usage, `.*REPARTO_FUNCTION is empty.*`, "cancel", "--all", "--manual")
+	b.want(t, cli.OK, `.*t +f .*SCHEDULED.*`, "list")
+}
+
+func TestTaskFlags_EmptyValue_IsRefusedUnlessAVariableHasIt(t *testing.T) {
+	b := startBalancer(t, nil)
+	for _, command := range []string{"enqueue", "run"} {
+		for _, flag := range []string{"--id", "--unique", "--run-at", "--expire-at"} {
+			b.want(t, cli.Usage, `.*`+flag+` is empty.*`, command, flag+"=", "f", "1")
+		}
+	}
+	b.want(t, cli.Usage, `.*--id is empty.*`, "submit", "--id=", "f", "1")
+	t.Setenv("REPARTO_ID", "")
+	t.Setenv("REPARTO_RUN_AT", "")
+	b.want(t, cli.OK, `.*`, "enqueue", "--key=", "f", "1")
 }
 
 func TestDryRun_ThatWouldBeIgnored_IsRefused(t *testing.T) {

@@ -72,6 +72,11 @@ func (f *taskFlags) addID(s *pflag.FlagSet) {
 	s.StringVar(&f.task.ID, "id", "", "the task's id: the same id with the same content is the same task; with several tasks they are `ID`-1, ID-2, ...")
 }
 
+// refuseEmptyTaskFlags refuses the empty values with which a task would run early, late or twice.
+func refuseEmptyTaskFlags(s *pflag.FlagSet) error {
+	return cli.RefuseEmpty(s, "id", "unique", "run-at", "expire-at")
+}
+
 // submitted returns the task of addSubmitted.
 func (f *taskFlags) submitted(function string) client.Task {
 	t := &f.task

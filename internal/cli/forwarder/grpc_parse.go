@@ -45,6 +45,9 @@ func ParseGRPC(spec string) (*GRPCServer, error) {
 	if err := s.setAddress(rest); err != nil {
 		return nil, err
 	}
+	if strings.HasPrefix(strings.TrimSpace(spec), "=") {
+		return nil, errors.New("the list of services before = is empty: name them, or give only the URL to offer all")
+	}
 	if services == "" {
 		return s, nil
 	}

@@ -20,7 +20,16 @@ func (o *settings) addStoreFlags(f *pflag.FlagSet, config *cli.Config) {
 	f.StringVar(&o.defaultStore, "default-store", "", "for images and units: the file:DIRECTORY to use if no store is set; while it holds tasks, only the flag --store replaces it (docs/operate/configuration.md)")
 	config.Redact("store", server.RedactStore)
 	config.Redact("default-store", server.RedactStore)
-	config.Settle(func(ctx context.Context) error { return o.chooseStore(ctx, f, config) })
+	config.Settle(func(ctx context.Context) error {
+		if err := o.chooseStore(ctx, f, config); err != nil {
+			return err
+		}
+		if strings.TrimSpace(o.Store) == "" {
+			return cli.Usagef("--store is empty: give file:DIRECTORY, postgres://HOST/DATABASE, " +
+				"or memory:, which loses the jobs at a restart")
+		}
+		return nil
+	})
 }
 
 // chooseStore decides between --default-store and the user's store. Up to 0.9.0, the image and the unit wrote to their
@@ -33,7 +42,6 @@ func (o *settings) chooseStore(ctx context.Context, f *pflag.FlagSet, config *cl
 	if !isDirectory || dir == "" {
 		return cli.Usagef("--default-store is %q; give file:DIRECTORY", server.RedactStore(o.defaultStore))
 	}
-	// Compose sets an empty variable for ${NAME} if NAME is not set.
 	isConfigured := config.Source("store") != cli.FromDefault && o.Store != ""
 	switch {
 	case isConfigured && namesDirectory(o.Store, dir):

@@ -18,7 +18,9 @@ func TestFlags_Documentation_ListsAll(t *testing.T) {
 // The example configuration has no unknown keys, and all its values take effect.
 func TestConfig_Example_TakesEffect(t *testing.T) {
 	var out, errs bytes.Buffer
-	code := run(context.Background(), []string{"--config", "../../../deploy/balancer.yaml", "--auth", "", "--print-config"}, strings.NewReader(""), &out, &errs)
+	auth := t.TempDir() + "/auth.yaml"
+	writeFile(t, auth, onePrincipal)
+	code := run(context.Background(), []string{"--config", "../../../deploy/balancer.yaml", "--auth", auth, "--print-config"}, strings.NewReader(""), &out, &errs)
 	if code != cli.OK {
 		t.Fatal(errs.String())
 	}

@@ -379,6 +379,23 @@ async def test_bulk_calls_change_what_matches(client):
         await client.cancel_tasks(function="absent", dryrun=True)
 
 
+@pytest.mark.parametrize("tenant", ["key", "owner"])
+@pytest.mark.parametrize("missing", ["", None])
+async def test_listing_refuses_a_missing_tenant(client, tenant, missing):
+    await client.enqueue("absent", "", id=None, key="acme")
+    with pytest.raises(ValueError, match=f"the condition {tenant} is"):
+        await anext(client.list(**{tenant: missing}))
+    with pytest.raises(ValueError, match=f"the condition {tenant} is"):
+        await client.failure_reasons(**{tenant: missing})
+    assert [task.key async for task in client.list(state=None, function=None)] == ["acme"]
+
+
+async def test_empty_id_is_refused(client):
+    for call in client.enqueue, client.submit:
+        with pytest.raises(ValueError, match="the id is empty"):
+            await call("absent", "", id="")
+
+
 async def test_failure_reasons_are_grouped(client):
     steps = [Step(half, -1), Step(half, -1), Step(half, "x"), Step(half, 1)]
     await settle(client, *await client.enqueue_many(steps))

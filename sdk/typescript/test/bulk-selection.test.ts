@@ -23,11 +23,25 @@ test.each(["key", "owner", "state", "metadata", "countedAt"])(
     await expect(c.rescheduleTasks(filter, { delay: 0 })).rejects.toThrow(
       `the condition ${name} is undefined`,
     );
-    expect(await ids(c, filter)).toEqual(["a"]);
+    if (name === "key" || name === "owner") {
+      await expect(ids(c, filter)).rejects.toThrow(`the condition ${name} is undefined`);
+    } else {
+      expect(await ids(c, filter)).toEqual(["a"]);
+    }
+    await expect(ids(c, { owner: "" })).rejects.toThrow('invalid owner ""');
     await expect(ids(c, { key: "" })).rejects.toThrow('invalid key ""');
     await expect(c.failureReasons({ key: "" })).rejects.toThrow('invalid key ""');
   },
 );
+
+test("an empty id is refused, since a repeat would run again", async () => {
+  const c = new FakeClient({ logger });
+  onTestFinished(() => c.close());
+  await expect(c.enqueue("f", "1", { id: "" })).rejects.toThrow("the id is empty");
+  await expect(c.submit("f", "1", { id: "" })).rejects.toThrow("the id is empty");
+  await c.enqueue("f", "1", { id: undefined });
+  expect(await ids(c, {})).toHaveLength(1);
+});
 
 describe.each(["grpc", "fake"] as const)("%s", (kind) => {
   async function open(): Promise<Client> {

@@ -10,7 +10,9 @@ import type { Filter } from "./options.js";
 
 export function filterOf(filter: Filter): TaskFilter {
   const { state, metadata } = filter;
-  if (filter.key === "") throw emptyCondition("key", '""');
+  for (const tenant of ["key", "owner"] as const) {
+    if (tenant in filter) refuseEmpty(tenant, filter[tenant]);
+  }
   type Text =
     "function" | "key" | "owner" | "workerId" | "reason" | "errorType" | "idPrefix" | "after" | "parentId";
   const text = (name: Text) => string(name, filter[name] === undefined ? "" : filter[name], 1024);
@@ -44,15 +46,17 @@ export function filterOf(filter: Filter): TaskFilter {
 /** Converts the filter of a call that changes tasks. */
 export function filterToChange(given: Filter): TaskFilter {
   checkNames.filter(given ?? null);
-  for (const [name, value] of Object.entries(given)) {
-    if (value === undefined)
-      throw new TypeError(`the condition ${name} is undefined: pass a value, or leave it out`);
-    if (value === "" || value === null || (name === "state" && !value))
-      throw emptyCondition(name, quote(value));
-  }
+  for (const [name, value] of Object.entries(given)) refuseEmpty(name, value);
   const filter = filterOf(given);
   if (given.metadata && Object.keys(filter.metadata).length === 0) throw emptyCondition("metadata", "{}");
   return filter;
+}
+
+function refuseEmpty(name: string, value: unknown): void {
+  if (value === undefined)
+    throw new TypeError(`the condition ${name} is undefined: pass a value, or leave it out`);
+  if (value === "" || value === null || (name === "state" && !value))
+    throw emptyCondition(name, quote(value));
 }
 
 /** On the wire an empty value is no condition, so it would select the tasks of all keys, for example. */

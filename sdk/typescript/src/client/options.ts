@@ -177,7 +177,7 @@ export interface GetOptions extends CallOptions {
  * Selects the enqueued tasks that meet all its conditions.
  *
  * The calls that change tasks refuse a condition that is `undefined`, `null` or empty, so a missing value never selects
- * more than you meant. In a listing such a condition selects every task, but an empty `key` is refused.
+ * more than you meant. A listing refuses that for `key` and `owner`, and takes the others for no condition.
  */
 export interface Filter {
   /** The state that the task is in now. */

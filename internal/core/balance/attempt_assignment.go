@@ -33,6 +33,7 @@ type assignmentExtra struct {
 	progress         Progress
 	cancelled        time.Time // when the worker was asked to stop
 	noRoom           bool      // see Saver.NoteNoRoom
+	endedUnasked     bool      // it was claimed with a result, and its handler had not been asked to stop
 }
 
 // ensureExtra returns a.extra and allocates it if necessary.

@@ -149,7 +149,7 @@ func (w *claimWait) isWorthIt(holder *load) bool {
 	}
 	// The previous balancer may take long to shut down while it has running tasks. A worker that has finished its tasks
 	// should not wait that long, because it may exit before it has delivered the results. Let it register now: this
-	// balancer can pass the successful results on to the previous balancer.
+	// balancer can pass the results on to the previous balancer.
 	drainLasts := holder.Totals.Running > 0
 	return !drainLasts || slices.ContainsFunc(w.absent, isRunning)
 }
@@ -163,7 +163,7 @@ func (w *claimWait) mayGoOn(claimWindow time.Duration) bool {
 	switch {
 	case w.holderStops: // the worker may keep waiting: a timeout already limits the previous balancer's shutdown
 		return true
-	case adopted, givenBack, w.c.replacesAnother():
+	case adopted, givenBack, w.c.replacesAnother(), w.c.hasEndedReservation(journal.Journal):
 		return w.c.slowAdoptions.age(w.c, w.journal) < claimWindow
 	}
 	return false

@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"reparto/internal/core/task"
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/store/memory"
 )
@@ -99,6 +100,48 @@ func TestAwaitClaimed_RepeatedEnqueueIsBeingWritten_WaitsForTheOriginal(t *testi
 			t.Errorf("the worker is admitted after %v, before the adoption", took)
 		}
 	})
+}
+
+func TestAwaitClaimed_HolderIsSilentAfterItsReservation_WaitsForTheAdoption(t *testing.T) {
+	withClaim(t, func(t *testing.T, holder, other *balancer, claims []dispatch.Claim) {
+		holder.c.Reserve()
+		synctest.Wait()
+		holder.hang()
+		if took, _ := other.awaitClaimed(t, claims); !other.HoldsStored("t") {
+			t.Errorf("the worker is admitted after %v, before the adoption", took)
+		}
+	})
+}
+
+func TestResults_FailureOfAReservedJournal_CountsUnlessItsHandlerWasStopped(t *testing.T) {
+	for name, c := range map[string]struct {
+		finished, unwanted bool
+		want               task.State
+	}{
+		"it ended by itself":   {finished: true, want: task.Failed},
+		"it is unwanted":       {finished: true, unwanted: true, want: task.Running},
+		"the claim stopped it": {want: task.Running},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withClaim(t, func(t *testing.T, holder, other *balancer, claims []dispatch.Claim) {
+				holder.c.Reserve()
+				holder.drainFor(t, 0)
+				time.Sleep(3 * time.Second) // until the other balancer has seen that
+				claim := claims[0]
+				claim.Finished, claim.Unwanted = c.finished, c.unwanted
+				w := other.attach(t, "w", claim)
+				failure := &task.Failure{Reason: "DECLINED"}
+				w.Results([]dispatch.Result{{TaskID: "t", Attempt: claim.Attempt, Token: claim.Token, Failure: failure}})
+				<-w.acked
+
+				time.Sleep(DefaultLease + 5*time.Second)
+				r, err := other.store.Get(t.Context(), "t")
+				if err != nil || r.State != c.want || len(r.Attempts) != 1 {
+					t.Errorf("the task is %+v, %v; want %v after one attempt", r, err, c.want)
+				}
+			})
+		})
+	}
 }
 
 func TestAwaitClaimed_ReplacedBalancerLosesTheStore_WaitsForItsLease(t *testing.T) {

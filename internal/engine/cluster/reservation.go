@@ -1,6 +1,9 @@
 package cluster
 
-import "reparto/internal/wire/loop"
+import (
+	"reparto/internal/core/task"
+	"reparto/internal/wire/loop"
+)
 
 // A worker claims its running tasks at the balancer that it dials. Most workers dial the address at which they got the
 // tasks, so the tasks continue only if the restarted balancer still has them. A stopping balancer therefore reserves
@@ -26,4 +29,12 @@ func (c *Cluster) endReservation(journal uint32) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.rule.endReservation(j.Journal)
+}
+
+// hasEndedReservation reports whether the journal's holder has reserved it, and a worker has ended that reservation.
+// Such a holder is stopping, even if it answers no question: it reads no mail during its last writes.
+func (c *Cluster) hasEndedReservation(j task.Journal) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.rule.claimed[j]
 }

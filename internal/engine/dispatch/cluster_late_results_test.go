@@ -5,6 +5,7 @@ import (
 	"errors"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"reparto/internal/core/task"
 	"reparto/internal/store/storetest"
@@ -23,7 +24,6 @@ func TestLateResults_AnswerFromAnotherProcess_IsJudgedAsALateAnswer(t *testing.T
 		"another task":         {func(r *LateResult) { r.TaskID = "u" }, false},
 		"another principal":    {func(r *LateResult) { r.Principal = "thief" }, false},
 		"another function":     {func(r *LateResult) { r.Functions = []string{"g"} }, false},
-		"a failure":            {func(r *LateResult) { r.Failure = &task.Failure{Reason: "NO"} }, false},
 		"an output too large":  {func(r *LateResult) { r.Output = make([]byte, task.DefaultMaxPayload+1) }, false},
 		"an output at the top": {func(r *LateResult) { r.Output = make([]byte, task.DefaultMaxPayload) }, true},
 	} {
@@ -152,4 +152,51 @@ func TestSubmitForeign_NoFreeSlot_IsRefusedUncounted(t *testing.T) {
 		}
 		counted(1)
 	})
+}
+
+func TestLateResults_Failure_CountsOnlyWhileTheTaskWaitsForItsWorker(t *testing.T) {
+	for name, c := range map[string]struct {
+		change func(*LateResult)
+		wait   time.Duration
+		want   task.State
+	}{
+		"final":             {want: task.Failed},
+		"a snooze":          {change: snoozeForAMinute, want: task.Scheduled},
+		"another token":     {change: func(r *LateResult) { r.Token++ }, want: task.Running},
+		"another principal": {change: func(r *LateResult) { r.Principal = "thief" }, want: task.Running},
+		"after the window":  {wait: 5 * time.Minute, want: task.Queued},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				s := newStore()
+				d := openOn(t, s)
+				mustEnqueue(t, d, durableTask("t", "x"))
+				old, err := d.attach(Registration{WorkerID: "w", Principal: "farm", Slots: 1, Functions: []string{"f"}})
+				if err != nil {
+					t.Fatal(err)
+				}
+				a := assigned(t, old)
+				d.Close()
+				d = restart(t, s)
+				defer d.Close()
+				time.Sleep(c.wait)
+				r := LateResult{
+					Result:   Result{TaskID: "t", Attempt: a.Attempt, Token: a.Token, Failure: &task.Failure{Reason: "NO"}},
+					WorkerID: "w", Principal: "farm", Functions: []string{"f"},
+				}
+				if c.change != nil {
+					c.change(&r)
+				}
+				d.LateResults(t.Context(), []LateResult{r, r}) // the second changes nothing
+				if got, err := d.Task(t.Context(), "t"); err != nil || got.State != c.want {
+					t.Errorf("the task is %+v, %v; want %v", got, err, c.want)
+				}
+				checkInvariants(t, d)
+			})
+		})
+	}
+}
+
+func snoozeForAMinute(r *LateResult) {
+	r.Failure = &task.Failure{Reason: task.ReasonCancelled, Retry: true, RetryAfter: time.Minute}
 }

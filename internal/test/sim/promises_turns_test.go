@@ -31,6 +31,10 @@ type turn struct {
 // checkTurns: while a task is queued, no other key or owner of its balancer gets more turns than its own.
 func (f *findings) checkTurns() {
 	turns := f.turnsByBalancer()
+	var oneWrite time.Duration
+	if f.plan.has(smallWrites) { // the parts of a divided write are a few nanoseconds apart, and grouped by key
+		oneWrite = time.Microsecond
+	}
 	for _, t := range f.history.storedInOrder {
 		for i, v := range t.versions {
 			if t.line.function != plain || v.state != task.Queued || !v.sure || len(v.attempts) > 0 {
@@ -39,7 +43,7 @@ func (f *findings) checkTurns() {
 			wait := span{v.to, min(t.lasts(i), v.by.ended)}
 			byKey, byOwner := map[string]int{}, map[string]int{}
 			for _, o := range turns[v.by] {
-				if o.at <= wait.from || o.at >= wait.to { // the assignments of one write have no order
+				if o.at <= wait.from+oneWrite || o.at >= wait.to-oneWrite { // the assignments of one write have no order
 					continue
 				}
 				if !o.outOfTurn || o.line.owner == t.line.owner {

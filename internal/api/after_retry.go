@@ -202,7 +202,8 @@ func (r *retrier) listed(ctx context.Context, t *task.Record) (bool, error) {
 	if err == nil {
 		err = r.one(ctx, t.ID)
 	}
-	if _, damaged := errors.AsType[*dispatch.RefusedError](err); damaged || exceedsLimits(err) {
+	_, damaged := errors.AsType[*dispatch.RefusedError](err)
+	if damaged || exceedsLimits(err) || errors.Is(err, task.ErrAuthorizationErased) {
 		r.refused.Add(1)
 		return false, nil
 	}

@@ -2,6 +2,7 @@ package api
 
 import (
 	"context"
+	"errors"
 
 	"reparto/internal/core/task"
 	"reparto/internal/engine/dispatch"
@@ -46,6 +47,12 @@ func (d dryRetry) note(t *task.Record) {
 func (d dryRetry) obstacle(ctx context.Context, t *task.Record) error {
 	if t.Damaged() {
 		return dispatch.ErrDamaged
+	}
+	if t.IsStoredCall() { // a listing lacks its metadata
+		_, err := d.retrier.backend.RetryTask(ctx, t.ID, dispatch.RetryOptions{DryRun: true})
+		if errors.Is(err, task.ErrAuthorizationErased) {
+			return err
+		}
 	}
 	if err := d.retrier.mayRetryChild(ctx, t); err != nil {
 		return err

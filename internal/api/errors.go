@@ -229,6 +229,7 @@ var refusalOf = []struct {
 	reason     reason.Reason
 	retryAfter time.Duration
 }{
+	{task.ErrAuthorizationErased, codes.FailedPrecondition, reason.StoreRefused, 0},
 	{dispatch.ErrNoWorker, codes.Unavailable, reason.NoWorker, retryHint},
 	{dispatch.ErrNoFreeSlot, codes.Unavailable, reason.NoWorker, retryHint},
 	{dispatch.ErrDraining, codes.Unavailable, reason.Draining, retryHint},

@@ -127,6 +127,9 @@ func filterFromWire(f *pb.TaskFilter) (q task.Query, err error) {
 			return q, Invalid("filter", err.Error())
 		}
 	}
+	if err := checkAuthorizationFilter(q.Metadata); err != nil {
+		return q, err
+	}
 	if f.GetIgnoreCase() {
 		ignoreCase(&q)
 	}

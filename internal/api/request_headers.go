@@ -11,6 +11,7 @@ import (
 	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/api/admission"
+	"reparto/internal/core/task"
 	"reparto/internal/wire/forward"
 	"reparto/internal/wire/method"
 )
@@ -36,6 +37,16 @@ func checkContentFilter(who *admission.Caller, f *pb.TaskFilter) error {
 	if slices.ContainsFunc(slices.Collect(maps.Keys(f.GetMetadata())), isRequestContent) {
 		return NewRefusal(codes.PermissionDenied, reason.ContentWithheld,
 			"the caller may not search the headers and queries of others' requests: give its principal payloads: true")
+	}
+	return nil
+}
+
+// checkAuthorizationFilter refuses a filter whose matches would confirm a guess of an authorization.
+func checkAuthorizationFilter(metadata map[string]string) error {
+	for key := range metadata {
+		if task.IsAuthorizationKey(key) {
+			return Invalid("filter", "searches "+task.AuthorizationKey+", which is never shown; select by other metadata")
+		}
 	}
 	return nil
 }

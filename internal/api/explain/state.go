@@ -156,7 +156,11 @@ func End(r *task.Record, f *pb.Failure) string {
 	if !r.ForgetAt.IsZero() {
 		fmt.Fprintf(&b, "; it is remembered until %s", clock(r.ForgetAt))
 	}
-	return b.String() + "." + explainNoRetry(r)
+	b.WriteString("." + explainNoRetry(r))
+	if r.State != task.Succeeded && r.CallsWithAuthorization() {
+		b.WriteString(" It came with its caller's authorization, so only that caller can run it again.")
+	}
+	return b.String()
 }
 
 // countedUp is the position up to which the backend counts the tasks ahead of a task.

@@ -14,6 +14,7 @@ import (
 
 	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
+	"reparto/internal/core/task"
 	"reparto/internal/text/parse"
 	"reparto/internal/text/shell"
 	"reparto/internal/wire/runs"
@@ -112,6 +113,9 @@ func (p *page) task() (any, error) {
 	p.Title, p.Subtitle = t.Function, t.TaskId
 	notNeeded := t.Failure.GetReason() == string(reason.ParentSucceeded)
 	d.Changes, d.Cancel, d.Retry = p.mayChange(t), !final, final && t.State != pb.TaskState_TASK_STATE_SUCCEEDED && !notNeeded
+	if _, hadAuthorization := t.Metadata[task.WithheldKey]; hadAuthorization && t.Submitted {
+		d.Retry = false // only its caller can run it again
+	}
 	d.RunNow, d.Signal = waitsOnlyForTime(x) || t.GetStepBackoff(), p.signalForm(t)
 	d.FailedSteps = p.failedSteps(t, d.offersPlainRetry())
 	d.Copy = p.MayEnqueue(t.Function) && !t.ContentWithheld
@@ -225,7 +229,11 @@ func (p *page) facts(t *pb.Task) []fact {
 		all = append(all, trace)
 	}
 	for _, k := range slices.Sorted(maps.Keys(t.Metadata)) {
-		all = append(all, fact{p.T["Metadata"], clean(k + "=" + t.Metadata[k]), metadataPath(k, t.Metadata[k])})
+		search := metadataPath(k, t.Metadata[k])
+		if k == task.WithheldKey { // no filter may name it
+			search = ""
+		}
+		all = append(all, fact{p.T["Metadata"], clean(k + "=" + t.Metadata[k]), search})
 	}
 	return all
 }

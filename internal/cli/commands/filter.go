@@ -256,7 +256,7 @@ func withAll(cmd *cobra.Command, c *caller, done string, change func(*client.Cli
 			} else if r.Refused > 0 && cmd.Name() != "retry" {
 				c.noteNotMoved(cmd.Name(), r.Refused)
 			} else if r.Refused > r.WithCleanUps {
-				c.notef("left out: %s with a dependency that --all can't retry, with a parent to retry instead, or that you may not submit; reparto list shows their IDs, and reparto retry ID retries one or says why it can't", display.Count(int(r.Refused-r.WithCleanUps), "task", "tasks"))
+				c.notef("left out: %s with a dependency that --all can't retry, with a parent to retry instead, with a caller's authorization, or that you may not submit; reparto list shows their IDs, and reparto retry ID retries one or says why it can't", display.Count(int(r.Refused-r.WithCleanUps), "task", "tasks"))
 			}
 			if r.WithCleanUps > 0 {
 				c.notef("left out: %s with clean-ups, which may have undone steps; "+

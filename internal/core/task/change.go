@@ -8,10 +8,13 @@ import (
 // Change is one change for a store to write. Exactly one of Record, NotesOf, Forget and Setting
 // is set, or only Swap.
 type Change struct {
-	// Record is the task's new state. Its Payload and Metadata count only if New is set;
-	// later changes leave the stored ones as they are.
+	// Record is the task's new state. Its Payload and Metadata count only if New or ReplacesContent is set;
+	// other changes leave the stored ones as they are.
 	Record *Record
 	New    bool
+	// ReplacesContent means that the Metadata of Record replaces the stored one. Record must have the stored Payload,
+	// which a store may write again.
+	ReplacesContent bool
 	// Was is the task's state in the store; None if New. With Forget it is None, or a final
 	// state: the task is then deleted only if it is stored in that state. In a Write, such a
 	// change must precede all records of the task.

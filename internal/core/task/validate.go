@@ -175,6 +175,10 @@ func CheckMetadata(field string, m map[string]string) error {
 		if !utf8.ValidString(k) || !utf8.ValidString(v) {
 			return &InvalidError{field, fmt.Sprintf("the entry %.64q is not UTF-8", k)}
 		}
+		if k == WithheldKey {
+			return &InvalidError{field, fmt.Sprintf("the key %q stands for an authorization that is not shown; "+
+				"give %s in its place, or remove it", k, AuthorizationKey)}
+		}
 		if n := len(reservedMetadata); len(k) >= n && strings.EqualFold(k[:n], reservedMetadata) {
 			return &InvalidError{field, fmt.Sprintf("the key %.64q is reserved for the balancer; choose another", k)}
 		}

@@ -104,7 +104,11 @@ func (p *promoter) rerun(c *promoted) error {
 	}
 	r, err := p.store.Task(c.ctx, c.id)
 	if err == nil && endedUnanswered(r) && r.Durable.Retention == c.Task.Durable.Retention {
-		_, err = p.store.allTasks().RetryTask(c.ctx, c.id, RetryOptions{})
+		var opt RetryOptions
+		if r.CallsWithAuthorization() {
+			opt.RepeatedCall = &c.Task
+		}
+		_, err = p.store.allTasks().RetryTask(c.ctx, c.id, opt)
 		c.sent, c.retried = err == nil, err == nil
 	}
 	if errors.Is(err, ErrNotFinished) || c.ctx.Err() != nil {

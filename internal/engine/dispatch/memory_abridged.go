@@ -11,18 +11,18 @@ import (
 )
 
 // When memory is short, the state has only a part of a task's attempts; see balance.State.Abridged.
-// This file adds the rest from the store.
+// This file adds the rest from the store, and likewise the content of a stored call that ends.
 
-// completionBytes returns what a change adds to the size of a write by being abridged. The read itself
+// completionBytes returns what a change adds to the size of a write by being incomplete. The read itself
 // counts too, since it takes a part of the write's time.
 func completionBytes(c *task.Change) int {
-	if c.Abridged == 0 {
+	if !isIncomplete(*c) {
 		return 0
 	}
 	return 64<<10 + c.Abridged + c.Record.PayloadBytes
 }
 
-// completingStore is a Store that takes abridged changes.
+// completingStore is a Store that takes incomplete changes.
 type completingStore struct {
 	Store
 	reads int // how many at a time
@@ -31,7 +31,7 @@ type completingStore struct {
 
 // Write does not modify the changes, so the attempts that it reads are in memory only for one call.
 func (s completingStore) Write(ctx context.Context, changes []task.Change) ([]task.Verdict, error) {
-	if !slices.ContainsFunc(changes, isAbridged) {
+	if !slices.ContainsFunc(changes, isIncomplete) {
 		return s.Store.Write(ctx, changes)
 	}
 	changes = slices.Clone(changes)
@@ -43,20 +43,20 @@ func (s completingStore) Write(ctx context.Context, changes []task.Change) ([]ta
 		if err := s.complete(ctx, changes); ctx.Err() != nil {
 			return nil, context.Cause(ctx)
 		} else if err != nil {
-			s.log.Error("earlier attempts of a task can't be read; it goes on without them", "error", err)
+			s.log.Error("earlier attempts or the metadata of a task can't be read; it goes on without them", "error", err)
 		}
 	}
 	return s.Store.Write(ctx, changes)
 }
 
-func isAbridged(c task.Change) bool { return c.Abridged > 0 }
+func isIncomplete(c task.Change) bool { return c.Abridged > 0 || lacksCallContent(&c) }
 
-// complete completes all abridged changes whose tasks it can read, and returns the first error.
+// complete completes all incomplete changes whose tasks it can read, and returns the first error.
 func (s completingStore) complete(ctx context.Context, changes []task.Change) error {
 	var reads errgroup.Group
 	reads.SetLimit(s.reads)
 	for i := range changes {
-		if c := &changes[i]; isAbridged(*c) {
+		if c := &changes[i]; isIncomplete(*c) {
 			reads.Go(func() error { return s.completeOne(ctx, c) })
 		}
 	}
@@ -70,7 +70,13 @@ func (s completingStore) completeOne(ctx context.Context, c *task.Change) error 
 		return err
 	}
 	r, trimmed := *c.Record, 0
-	if r.Attempts, trimmed = task.CompleteAttempts(r.Attempts, stored.Attempts); trimmed > 0 {
+	if lacksCallContent(c) {
+		r.Payload, r.Metadata = stored.Payload, stored.Metadata
+	}
+	if c.Abridged > 0 {
+		r.Attempts, trimmed = task.CompleteAttempts(r.Attempts, stored.Attempts)
+	}
+	if trimmed > 0 {
 		c.FromAttempt, c.Resumed = min(c.FromAttempt, trimmed), true
 	}
 	c.Record, c.Abridged = &r, 0

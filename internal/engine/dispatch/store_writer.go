@@ -31,7 +31,7 @@ type storeWriter struct {
 
 func newStoreWriter(o *Options) storeWriter {
 	return storeWriter{
-		store:      completingStore{o.Store, o.MaxReads, o.Log},
+		store:      completingStore{erasingStore{o.Store, o.HasOlderPeer}, o.MaxReads, o.Log},
 		limit:      writeLimit{o.StoreLimit, o.StoreProgress},
 		size:       portion.NewSize(leastWriteCost, cmp.Or(o.MaxWriteCost, task.WriteCost), o.StoreLimit),
 		largestSet: task.WriteCost,

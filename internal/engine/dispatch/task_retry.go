@@ -21,6 +21,9 @@ type RetryOptions struct {
 	Delay time.Duration
 	// DryRun only checks the task's state and the options above, and returns the task as it is.
 	DryRun bool
+	// RepeatedCall is the repeat of a stored call for which that is queued again. Without it, the retry of a call that
+	// came with an authorization fails with task.ErrAuthorizationErased.
+	RepeatedCall *task.Task
 }
 
 // RetryTask queues a FAILED, CANCELLED or EXPIRED task again and returns it once that is
@@ -47,6 +50,9 @@ func (d *Dispatcher) RetryTask(ctx context.Context, id string, opt RetryOptions)
 	}
 	if r.Damaged() {
 		return nil, ErrDamaged
+	}
+	if err := authorizeRetry(r, opt.RepeatedCall); err != nil {
+		return nil, err
 	}
 	if call.rewind, err = (holder{d}).planRewind(ctx, r, opt); err != nil {
 		return nil, err

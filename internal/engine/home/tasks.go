@@ -10,7 +10,7 @@ import (
 
 // RetryTask is like the dispatcher's, but queues the task at the home of its function.
 func (r *Router) RetryTask(ctx context.Context, id string, opt dispatch.RetryOptions) (*task.Record, error) {
-	if opt.DryRun { // it only reads the store
+	if opt.DryRun || opt.RepeatedCall != nil { // a dry run only reads the store, and a gRPC method has no home
 		return r.Dispatcher.RetryTask(ctx, id, opt)
 	}
 	q := request{

@@ -113,6 +113,7 @@ func each(ctx context.Context, from Source, f func(task.Change) error) error {
 			if r == nil {
 				return fmt.Errorf("task %s is listed, and is not there: the data is damaged, or a balancer uses it", page[i].ID)
 			}
+			r.EraseAuthorization() // releases up to 0.13.0 kept it
 			r.PayloadBytes = len(r.Payload)
 			r.Journal = task.Journal{} // the new store assigns its own node journal
 			var notes map[string][]task.Note

@@ -187,6 +187,9 @@ func (i *importer) change(kind byte) (c task.Change, err error) {
 		return task.Change{Setting: setting}, err
 	case taskEntry:
 		r, err := record.ParseTask(i.body.Bytes())
+		if err == nil {
+			r.EraseAuthorization() // releases up to 0.13.0 exported it
+		}
 		return task.Change{Record: r, New: true}, err
 	case notesEntry:
 		c.Notes, err = record.ParseNotes(i.body.Bytes())

@@ -24,7 +24,7 @@ import (
 //	g/<dependency>/<id>  a task that names a dependency; the value is task.Edge.Index
 //	j                    the key of the next note whose edge the indexer must add, or indexedAll
 //	k                    the same while j is absent; see relinkSome
-//	p/<id>               payload and metadata of any task; written once, even if
+//	p/<id>               payload and metadata of any task; written even if
 //	                     both are empty, because checkID relies on it
 //	r/<forget-at>/<id>   the retention index; the value is the task's state
 //	x/<hash>             the id of the task that holds a task.Task.UniqueHash

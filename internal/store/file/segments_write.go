@@ -18,7 +18,7 @@ const (
 func bodyBytes(changes []task.Change) (n int) {
 	for i := range changes {
 		r := changes[i].Record
-		if r != nil && changes[i].New && len(r.Payload) > bodyInline {
+		if r != nil && storesContent(&changes[i]) && len(r.Payload) > bodyInline {
 			n += len(r.Payload)
 		}
 		if r != nil && len(r.Outcome.Result) > bodyInline {

@@ -17,6 +17,8 @@ type columns struct {
 	ids, journals, states, was, records, messages   array
 	functions, owners, payloads, metadata, enqueued array // of new tasks
 	forgetAt, results, finished                     array // of finished tasks
+
+	replaced *replacements // nil if no stored task gets new metadata
 }
 
 // add adds the task of e, with the values for its columns journal and state.
@@ -38,11 +40,12 @@ func (c *columns) add(e *entry, journal int32, state task.State) {
 		c.owners.AddString(r.Owner)
 		c.enqueued.AddInt64(task.ListTime(r.Enqueued))
 		c.payloads.AddBytes(e.payload)
-		var metadata []byte
-		if len(e.metadata) > 0 {
-			metadata = record.AppendContent(nil, &task.Task{Metadata: e.metadata})
+		c.metadata.AddBytes(encodeMetadata(e.metadata))
+	} else if e.change.ReplacesContent {
+		if c.replaced == nil {
+			c.replaced = &replacements{}
 		}
-		c.metadata.AddBytes(metadata)
+		c.replaced.add(e, journal)
 	}
 	if state.Terminal() {
 		c.forgetAt.AddTime(r.ForgetAt)
@@ -55,7 +58,7 @@ func (c *columns) add(e *entry, journal int32, state task.State) {
 func (c *columns) reset() {
 	c.marks.Reset()
 	clear(c.entries)
-	c.entries = c.entries[:0]
+	c.entries, c.replaced = c.entries[:0], nil
 	for _, a := range [...]*array{
 		&c.ids, &c.journals, &c.states, &c.was, &c.records, &c.messages,
 		&c.functions, &c.owners, &c.payloads, &c.metadata, &c.enqueued, &c.forgetAt, &c.results, &c.finished,

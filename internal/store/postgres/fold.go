@@ -20,8 +20,8 @@ type entry struct {
 	after int
 	// payload is that of a new task. The task's record may have been replaced since.
 	payload  []byte
-	metadata map[string]string
-	record   []byte // its encoded record, if the task has notes
+	metadata map[string]string // of a new task, or the latest replacement
+	record   []byte            // its encoded record, if the task has notes
 	verdict  task.Verdict
 	hash     string // see hashTakenBy
 	lane     uint8  // see writeInLanes
@@ -141,6 +141,10 @@ func (e *entry) store(c *task.Change) {
 		e.change.Notes = slices.Concat(before.Notes, c.Notes)
 		e.change.EndMarks = slices.Concat(before.EndMarks, c.EndMarks)
 		e.change.FromAttempt, e.change.Resumed = min(before.FromAttempt, c.FromAttempt), before.Resumed || c.Resumed
+		e.change.ReplacesContent = before.ReplacesContent || c.ReplacesContent
+	}
+	if c.ReplacesContent {
+		e.metadata = c.Record.Metadata
 	}
 	e.hash = hashTakenBy(&e.change)
 }

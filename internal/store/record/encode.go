@@ -309,7 +309,7 @@ func appendFailure(b []byte, f *task.Failure) []byte {
 	return binary.AppendVarint(b, int64(f.RetryAfter))
 }
 
-// AppendContent appends the parts of a task that never change: metadata and payload.
+// AppendContent appends the parts of a task that most changes leave as they are: metadata and payload.
 func AppendContent(b []byte, t *task.Task) []byte {
 	b = append(b, encoding)
 	b = binary.AppendUvarint(b, uint64(len(t.Metadata)))

@@ -84,6 +84,8 @@ var Cases = []Case{
 	{"a later change leaves the payload", laterChange},
 	{"a task ends, and is found with its outcome", finish},
 	{"a finished task is retried by hand", retry},
+	{"metadata is replaced with an outcome, and with a retry", replacedMetadata},
+	{"metadata is replaced in the write that stores the task", replacedMetadataInOneWrite},
 	{"a task is forgotten in whatever state", forget},
 	{"a whole life in one write", oneWrite},
 	{"a change may be written twice", twice},

@@ -36,6 +36,7 @@ func (a addresses) announce(h http.Header) {
 // translate replaces the server's own addresses in a head by those at the balancer. An address beside the URL becomes
 // its bare path, which forward.Head.Encode does not let pass.
 func (a addresses) translate(head forward.Head) {
+	head.MapCookiePaths(a.belowURL)
 	head.MapAddresses(func(address string) string {
 		withoutFragment, _, _ := strings.Cut(address, "#")
 		to, isAbsolute := a.resolve(withoutFragment)

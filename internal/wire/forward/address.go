@@ -97,6 +97,25 @@ func (h Head) IsRedirect() bool {
 	return false
 }
 
+// OtherSite returns the address of another site to which a head from DecodeHead may lead a client, or "". It takes any
+// status from 300 to 399 for a redirect, as curl does.
+func (h Head) OtherSite(p Public) string {
+	if h.Status < http.StatusMultipleChoices || h.Status >= http.StatusBadRequest {
+		return ""
+	}
+	for _, address := range h.Header["Location"] {
+		u, err := url.Parse(address)
+		if err != nil { // DecodeHead lets no such address pass
+			return address
+		}
+		getsHeaders := slices.Contains([]string{"", "http", "https", "ws", "wss"}, u.Scheme)
+		if getsHeaders && u.Host != "" && !p.HasHost(u) {
+			return address
+		}
+	}
+	return ""
+}
+
 // AddressError refuses an answer that would look complete without an address that may not pass.
 type AddressError struct {
 	// Role is what the answer does with the address.

@@ -4,6 +4,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"time"
 
 	"golang.org/x/net/http/httpguts"
 )
@@ -37,11 +38,10 @@ func cutCookie(line string) (name, value, attributes string) {
 	return strings.Trim(name, " \t"), strings.Trim(value, " \t"), attributes
 }
 
-// scopeCookie returns a server's value of Set-Cookie as a caller may get it, or false if the cookie may not pass. The
-// path has no slash at its end, so that it also matches a request for /http/NAME itself.
+// scopeCookie returns a server's value of Set-Cookie as a caller may get it, or false if the cookie may not pass.
 func scopeCookie(function, line string) (string, bool) {
 	name, value, attributes := cutCookie(line)
-	parts := []string{markedName(function, name) + "=" + value}
+	parts := []string{markedName(function, name) + "=" + value, "Path=" + cookiePath(function, attributes)}
 	for attribute := range strings.SplitSeq(attributes, ";") {
 		key, _, _ := strings.Cut(attribute, "=")
 		if slices.Contains(keptAttributes, strings.ToLower(strings.TrimSpace(key))) {
@@ -49,7 +49,7 @@ func scopeCookie(function, line string) (string, bool) {
 		}
 	}
 	isValid := httpguts.ValidHeaderFieldName(name) && !slices.ContainsFunc(parts, hidesCookie)
-	return strings.Join(slices.Insert(parts, 1, "Path="+function), "; "), isValid
+	return strings.Join(parts, "; "), isValid
 }
 
 // hidesCookie reports whether a client that splits Set-Cookie at commas would find another cookie in a part of it.
@@ -64,8 +64,11 @@ func hidesCookie(part string) bool {
 // scopeCookies applies scopeCookie to the headers of a response.
 func scopeCookies(function string, h http.Header) {
 	lines := h["Set-Cookie"]
+	if len(lines) == 0 {
+		return
+	}
 	delete(h, "Set-Cookie")
-	for _, line := range lines {
+	for _, line := range slices.Concat(lines, wideDeletions(function, lines, time.Now())) {
 		if scoped, passes := scopeCookie(function, line); passes {
 			h.Add("Set-Cookie", scoped)
 		}

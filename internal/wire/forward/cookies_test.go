@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 )
 
 // cookieOf returns what a caller gets for a server's Set-Cookie.
@@ -63,7 +64,8 @@ func wantScoped(t *testing.T, line string) {
 	}
 	isMarked := strings.HasPrefix(strings.TrimPrefix(line, "__Secure-"), "reparto~llm~") && strings.Contains(parts[0], "=")
 	isOne := !cookieInside.MatchString(line) && !strings.ContainsAny(line, "\r\n")
-	if !isMarked || !isOne || !slices.Equal(scopes, []string{" Path=/http/llm"}) {
+	isBelow := len(scopes) == 1 && strings.HasPrefix(scopes[0]+"/", " Path=/http/llm/")
+	if !isMarked || !isOne || !isBelow {
 		t.Errorf("the response sets the cookie %q", line)
 	}
 }
@@ -103,4 +105,29 @@ func FuzzCookie(f *testing.F) {
 			}
 		}
 	})
+}
+
+func TestDecodeHead_PathFromAWorker_OnlyNarrowsTheCookie(t *testing.T) {
+	for rest, want := range map[string]string{
+		"/a":                            "reparto~llm~a=1; Path=/http/llm/a",
+		"2/a":                           "reparto~llm~a=1; Path=/http/llm",
+		"/" + strings.Repeat("a", 1024): "reparto~llm~a=1; Path=/http/llm",
+		"/a,b=2":                        "",
+	} {
+		if got := cookieOf(t, "a=1; Reparto-Path="+rest); got != want {
+			t.Errorf("%.20q gives %q, want %q", rest, got, want)
+		}
+	}
+}
+
+func TestDeletesCookie_FormsOfExpires(t *testing.T) {
+	now := time.Date(2027, 1, 10, 12, 0, 0, 0, time.UTC)
+	for expires, want := range map[string]bool{
+		"Sun, 10 Jan 2027 12:00:00 GMT": true, "Sun, 10 Jan 2027 12:00:01 GMT": false, "Thu, 01-Jan-70 00:00:01 GMT": true,
+		"Thursday, 01-Jan-70 00:00:01 GMT": true, "Thu Jan  1 00:00:00 1970": true, "soon": false,
+	} {
+		if got := deletesCookie("Secure; Expires="+expires, now); got != want {
+			t.Errorf("%s: %v, want %v", expires, got, want)
+		}
+	}
 }

@@ -72,7 +72,7 @@ func TestDecodeRequest_Headers_OnlyHarmlessOnesPass(t *testing.T) {
 	all := http.Header{"connection": {"close, X-One", "x-two"}, "accept": {"*/*"}}
 	for name := range strings.FieldsSeq(`Reparto-Authorization Proxy-Authorization Cookie2 Sec-WebSocket-Key Origin Referer Expect Host Content-Length
 		Transfer-Encoding TE Trailer Upgrade Keep-Alive Forwarded Via X-Forwarded-For X-Real-IP X-Original-URL X-Rewrite-URL
-		X-HTTP-Method-Override X-Auth-Request-Access-Token Proxy Reparto-Principal Reparto_Principal Reparto.Principal X_Any
+		X-HTTP-Host-Override X-Auth-Request-Access-Token Proxy Reparto-Principal Reparto_Principal Reparto.Principal X_Any
 		Sec-Fetch-Site X-One X-Two A:B`) {
 		all[name] = []string{"1"}
 	}

@@ -20,11 +20,14 @@ func isOfConnection(name string) bool {
 // passesIn reports whether a header of a request may reach the server. name is in lower case. Cookie passes, since
 // HeadersFor has chosen the cookies.
 func passesIn(name string) bool {
+	if isOverride(name) { // see checkOverrides
+		return true
+	}
 	switch name {
 	case "cookie2", "origin", "referer": // they are meant for the balancer
 		return false
 	case "forwarded", "via", "proxy", "x-forwarded", "x-real-ip", "x-client-ip", "x-cluster-client-ip", "true-client-ip",
-		"cf-connecting-ip", "x-host", "x-rewrite-url", "x-method-override": // a server may trust them as a proxy's
+		"cf-connecting-ip", "x-host", "x-rewrite-url": // a server may trust them as a proxy's
 		return false
 	}
 	// Servers of the CGI kind read an underscore or a dot as a hyphen, which would evade each rule.

@@ -56,7 +56,7 @@ type Request struct {
 	IsHandshake bool
 }
 
-// Encode returns the metadata of the request's task. The error is ErrMethod or ErrPath.
+// Encode returns the metadata of the request's task. The error is ErrMethod, ErrPath or an *OverrideError.
 func (r Request) Encode(dropped *Dropped) (map[string]string, error) {
 	r, err := r.checked(dropped)
 	if err != nil {
@@ -110,6 +110,9 @@ func (r Request) checked(dropped *Dropped) (Request, error) {
 	}
 	passes := func(name string) bool { return passesIn(name) || r.IsHandshake && isOfHandshake(name) }
 	r.Header, r.Caller = filter(r.Header, passes, dropped), r.Caller.WithZone("")
+	if err := r.checkOverrides(); err != nil {
+		return Request{}, err
+	}
 	if cookies := r.Header["Cookie"]; len(cookies) > 1 { // HTTP/1.1 allows only one such header
 		r.Header.Set("Cookie", strings.Join(cookies, "; "))
 	}

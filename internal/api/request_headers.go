@@ -45,7 +45,7 @@ func checkContentFilter(who *admission.Caller, f *pb.TaskFilter) error {
 func checkAuthorizationFilter(metadata map[string]string) error {
 	for key := range metadata {
 		if task.IsAuthorizationKey(key) {
-			return Invalid("filter", "searches "+task.AuthorizationKey+", which is never shown; select by other metadata")
+			return Invalid("filter", "searches "+task.AuthorizationKey+", which is never shown; select by another key")
 		}
 	}
 	return nil

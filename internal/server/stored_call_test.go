@@ -1,7 +1,9 @@
 package server
 
 import (
+	"bytes"
 	"context"
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"maps"
@@ -19,6 +21,8 @@ import (
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/core/task"
 	"reparto/internal/store/memory"
+	"reparto/internal/test/testkit"
+	"reparto/internal/test/testkit/servers"
 	"reparto/worker"
 )
 
@@ -215,4 +219,26 @@ func TestRetryTasks_CallsAndJobsOfAMethod_LeavesOutOnlyCallsWithAuthorization(t 
 		k.mu.Unlock()
 		k.wantSeen("", "", callersKey, callersKey, callersKey)
 	})
+}
+
+func TestStoredCall_OnPostgres_IsInADumpWithoutItsAuthorization(t *testing.T) {
+	testkit.Long(t)
+	t.Parallel()
+	db := servers.SharedPostgres(t)
+	url := db.Database(t)
+	k := &bank{t: t, a: namedBalancer(t, "a", Options{Store: url})}
+	k.a.work(worker.Handlers{chargeMethod: k.decline}, 1)
+	testkit.Eventually(t, "the worker offers the method", func() bool {
+		m, _ := k.a.s.dispatch.FindMethod(chargeMethod)
+		return m.Offered
+	})
+
+	wantStatus(t, k.call(k.a, "c", testkit.Patience, callersKey), codes.Unknown, "declined")
+
+	k.wantSeen(callersKey)
+	dump := db.Dump(t, url)
+	has := func(text string) bool { return bytes.Contains(dump, hex.AppendEncode(nil, []byte(text))) }
+	if has(callersKey) || !has("rpc:region") {
+		t.Errorf("the dump has the authorization: %v, and other metadata: %v", has(callersKey), has("rpc:region"))
+	}
 }

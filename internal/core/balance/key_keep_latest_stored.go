@@ -53,7 +53,9 @@ func (kl *KeepLatest) overtakeStored(now time.Time, r *candidate) {
 		return
 	}
 	if e.task.Durable.Submitted { // its caller must not take the cancelled tasks along by leaving
-		kl.core.acknowledge(e)
+		isCall := e.task.IsStoredCall()
+		kl.core.acknowledge(e) // which gives the task a Durable of its own
+		e.task.Durable.OutlivesCaller = isCall
 	}
 	since := kl.newestSince(now, r)
 	if e.task.StartsAsOrdinary() {

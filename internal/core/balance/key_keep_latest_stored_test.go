@@ -20,13 +20,18 @@ var (
 
 // newOvertakingRig has an older task of key k that is cold: in a backoff, or waiting for its answer.
 func newOvertakingRig(t *testing.T, kind func(*task.Task)) (_ *coldRig, older string) {
+	return newOvertakingRigOf(t, "f", kind)
+}
+
+func newOvertakingRigOf(t *testing.T, function string, kind func(*task.Task)) (_ *coldRig, older string) {
 	r := newColdRig(t, Options{Window: 1, MaxWarmTasks: 16})
-	r.limits = map[string]task.FunctionLimits{"f": latest}
+	r.limits = map[string]task.FunctionLimits{function: latest}
 	r.reset()
 	r.fillWarm()
-	r.limits["f"] = latest
-	r.join("f", 1, 0)
+	r.limits[function] = latest
+	r.join(function, 1, 0)
 	tk := r.task(0, "k")
+	tk.Function = function
 	kind(tk)
 	r.enqueue(tk)
 	if !tk.Manual() {
@@ -97,6 +102,18 @@ func TestKeepLatest_SubmittedTaskOvertakesAColdOne_OutlivesItsCaller(t *testing.
 	r.enqueue(newer)
 	if stored := must(r.store.Get(t.Context(), newer.ID)); stored.State != task.Running || stored.Durable.Submitted {
 		t.Errorf("the newer task is stored as %+v", stored.Durable)
+	}
+}
+
+func TestKeepLatest_CallOfAMethodOvertakesAColdTask_StaysACall(t *testing.T) {
+	const method = "/shop.Bank/Charge"
+	r, _ := newOvertakingRigOf(t, method, ordinaryTask)
+	newer := r.task(1, "k")
+	newer.Function = method
+	submittedTask(newer)
+	r.enqueue(newer)
+	if stored := must(r.store.Get(t.Context(), newer.ID)); stored.Durable.Submitted || !stored.IsStoredCall() {
+		t.Errorf("the call is stored as %+v", stored.Durable)
 	}
 }
 

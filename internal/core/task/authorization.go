@@ -48,7 +48,8 @@ func WithoutAuthorization(metadata map[string]string) map[string]string {
 // IsStoredCall reports whether the balancer has stored the task for a waiting caller of a gRPC method. A task that a
 // client has enqueued for a method is no call: that client has asked to store its metadata, and may retry it.
 func (t *Task) IsStoredCall() bool {
-	return t.Durable != nil && t.Durable.Submitted && strings.HasPrefix(t.Function, "/")
+	d := t.Durable
+	return d != nil && (d.Submitted || d.OutlivesCaller) && strings.HasPrefix(t.Function, "/")
 }
 
 // CallsWithAuthorization reports whether the task is a stored call that came with an authorization, whether or not that

@@ -43,7 +43,7 @@ func (s completingStore) Write(ctx context.Context, changes []task.Change) ([]ta
 		if err := s.complete(ctx, changes); ctx.Err() != nil {
 			return nil, context.Cause(ctx)
 		} else if err != nil {
-			s.log.Error("earlier attempts or the metadata of a task can't be read; it goes on without them", "error", err)
+			s.log.Error("a task's earlier attempts or metadata can't be read; it goes on without them", "error", err)
 		}
 	}
 	return s.Store.Write(ctx, changes)

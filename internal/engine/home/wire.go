@@ -44,7 +44,7 @@ type wireDurable struct {
 	Parent                            *wireParent
 	Unknown                           string
 	Unique                            string
-	UniqueUntilStart                  bool
+	UniqueUntilStart, OutlivesCaller  bool
 	RetriedAt                         int64
 }
 
@@ -147,6 +147,7 @@ func wireDurableOf(d *task.Durable) *wireDurable {
 		Unique: d.Unique, UniqueUntilStart: d.UniqueUntilStart,
 		Backoff: wireBackoff{Initial: d.Backoff.Initial, Maximum: d.Backoff.Maximum, Multiplier: d.Backoff.Multiplier, Jitter: d.Backoff.Jitter},
 	}
+	w.OutlivesCaller = d.OutlivesCaller
 	if c := d.OnFinish; c != nil {
 		w.OnFinish = &wireCallback{Function: c.Function, TaskID: c.TaskID, Metadata: c.Metadata, MaxAttempts: c.MaxAttempts, TTL: c.TTL}
 	}
@@ -177,6 +178,7 @@ func (w *wireDurable) durable() *task.Durable {
 		Unique: w.Unique, UniqueUntilStart: w.UniqueUntilStart,
 		Backoff: task.Backoff{Initial: w.Backoff.Initial, Maximum: w.Backoff.Maximum, Multiplier: w.Backoff.Multiplier, Jitter: w.Backoff.Jitter},
 	}
+	d.OutlivesCaller = w.OutlivesCaller
 	if c := w.OnFinish; c != nil {
 		d.OnFinish = &task.Callback{Function: c.Function, TaskID: c.TaskID, Metadata: c.Metadata, MaxAttempts: c.MaxAttempts, TTL: c.TTL}
 	}

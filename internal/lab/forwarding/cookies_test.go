@@ -55,7 +55,8 @@ func TestCookies_OneNameAndTwoPaths_StayApart(t *testing.T) {
 
 func TestCookies_PathNotStrictlyBelowTheURL_HoldForAllPaths(t *testing.T) {
 	b := startCookies(t)
-	for i, path := range []string{"", "; Path=/", "; Path=/v1", "; Path=/v1/", "; Path=/v10/a", "; Path=/a", "; Path=a"} {
+	paths := []string{"", "; Path=/", "; Path=/v1", "; Path=/v1/", "; Path=/v10/a", "; Path=/a", "; Path=a"}
+	for i, path := range paths {
 		cookie := fmt.Sprint("sid=", i)
 
 		b.setCookies(cookie + path)

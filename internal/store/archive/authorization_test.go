@@ -47,7 +47,8 @@ func TestImport_FinishedCallOfAnOldArchive_LosesItsAuthorization(t *testing.T) {
 	var file bytes.Buffer
 	e := &exporter{w: bufio.NewWriter(&file)}
 	e.write(fmt.Appendf(nil, "%s%d\n", magic, version))
-	if err := errors.Join(e.entry(taskEntry, record.AppendTask(nil, ended)), e.entry(endEntry, nil), e.w.Flush()); err != nil {
+	err := errors.Join(e.entry(taskEntry, record.AppendTask(nil, ended)), e.entry(endEntry, nil), e.w.Flush())
+	if err != nil {
 		t.Fatal(err)
 	}
 	to := memory.New()

@@ -123,8 +123,9 @@ func TestDecodeHead_PathFromAWorker_OnlyNarrowsTheCookie(t *testing.T) {
 func TestDeletesCookie_FormsOfExpires(t *testing.T) {
 	now := time.Date(2027, 1, 10, 12, 0, 0, 0, time.UTC)
 	for expires, want := range map[string]bool{
-		"Sun, 10 Jan 2027 12:00:00 GMT": true, "Sun, 10 Jan 2027 12:00:01 GMT": false, "Thu, 01-Jan-70 00:00:01 GMT": true,
-		"Thursday, 01-Jan-70 00:00:01 GMT": true, "Thu Jan  1 00:00:00 1970": true, "soon": false,
+		"Sun, 10 Jan 2027 12:00:00 GMT": true, "Sun, 10 Jan 2027 12:00:01 GMT": false,
+		"Thu, 01-Jan-70 00:00:01 GMT": true, "Thursday, 01-Jan-70 00:00:01 GMT": true,
+		"Thu Jan  1 00:00:00 1970": true, "soon": false,
 	} {
 		if got := deletesCookie("Secure; Expires="+expires, now); got != want {
 			t.Errorf("%s: %v, want %v", expires, got, want)

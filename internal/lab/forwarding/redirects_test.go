@@ -84,7 +84,9 @@ func TestRedirect_TakesNoTokenToAnotherSite_Passes(t *testing.T) {
 
 func TestRedirect_Withheld_CountsAsASuccessOfTheServer(t *testing.T) {
 	b := startBalancer(t, server.Options{})
-	b.serve(func(w http.ResponseWriter, r *http.Request) { http.Redirect(w, r, "https://files.test/a", 302) })
+	b.serve(func(w http.ResponseWriter, r *http.Request) {
+		http.Redirect(w, r, "https://files.test/a", http.StatusFound)
+	})
 
 	b.do("GET", "/http/llm/a", "", "Reparto-Authorization: Bearer shop").want(t, 403, "https://files.test/a")
 	b.do("GET", "/http/llm/a", "", "Reparto-Authorization: ", "Authorization: Bearer key").want(t, 302, "files.test")

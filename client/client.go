@@ -57,6 +57,10 @@ type Client struct {
 	// answeredAt is when a balancer last answered the health check of a Stream; nil: ask again.
 	answeredAt atomic.Pointer[time.Time]
 
+	// stubsShareStream is false if the calls of Conn must pass through conn, for its interceptors and credentials.
+	stubsShareStream bool
+	warnedOfStubs    sync.Once
+
 	warnings warn.Log
 
 	mu        sync.Mutex // guards closed, closeErr, and most of what follows
@@ -102,14 +106,14 @@ func Dial(target string, opts ...Option) (*Client, error) {
 	if err != nil {
 		return nil, fmt.Errorf("client: %w", err)
 	}
-	dial := append(dial.Options(o.credentials), token,
+	own := append(dial.Options(o.credentials), token,
 		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: 20 * time.Second, Timeout: 10 * time.Second}),
 		// The Client has its own backoff; this one must not be slower.
 		grpc.WithConnectParams(grpc.ConnectParams{
 			Backoff:           backoff.Config{BaseDelay: 20 * time.Millisecond, Multiplier: 1.6, Jitter: 0.2, MaxDelay: time.Second},
 			MinConnectTimeout: 5 * time.Second,
 		}))
-	conn, err := grpc.NewClient(target, append(dial, o.dial...)...)
+	conn, err := dial.NewClient(target, append(dial.Own(own...), o.dial...)...)
 	if err != nil {
 		return nil, fmt.Errorf("client: target %q: %w; give host:port", target, err)
 	}
@@ -145,6 +149,7 @@ func newClient(conn grpc.ClientConnInterface, o options) *Client {
 		batches:  batches{wake: make(chan struct{}, maxRequests)},
 		warnings: warn.Log{To: o.warnings},
 	}
+	c.stubsShareStream = o.stubsOnStream || dial.IsOwn(conn)
 	c.inFlight = inFlight{limiter: inflight.Limiter{Bound: o.maxInFlight}, callbacks: &c.callbacks}
 	c.callbacks = callbacks{mu: &c.mu, limiter: &c.inFlight.limiter, changed: make(chan struct{}, 1)}
 	c.streams = streams{

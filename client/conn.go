@@ -28,11 +28,13 @@ import (
 // also if the connection breaks. Streaming methods use the plain connection. So does any unary call that would not be
 // the same on the stream, that has a request of 256 KiB or more, or that finds no stream open, such as the first.
 //
-// A unary call accepts the options grpc.Header, Trailer, WaitForReady, OnFinish, MaxCallSendMsgSize and
-// MaxCallRecvMsgSize. With any other option it returns INVALID_ARGUMENT, and sends nothing.
+// If you have supplied the connection or dial options, all calls are plain ones, so that your interceptors and
+// credentials apply to each. The Client logs that once. WithStubsOnStream says that they may be skipped.
 //
-// Calls on the stream count towards WithMaxInFlight. They pass neither the Client's middleware, nor the interceptors,
-// default call options or retry policy of the underlying connection.
+// Where calls share the stream, a unary call accepts the options grpc.Header, Trailer, WaitForReady, OnFinish,
+// MaxCallSendMsgSize and MaxCallRecvMsgSize. With any other option it returns INVALID_ARGUMENT, and sends nothing.
+//
+// Calls on the stream count towards WithMaxInFlight. No call passes the Client's middleware.
 func (c *Client) Conn() grpc.ClientConnInterface { return stubConn{c} }
 
 // stubConn is the connection that Conn returns.
@@ -70,21 +72,30 @@ func (s stubConn) NewStream(
 // Invoke implements grpc.ClientConnInterface.
 func (s stubConn) Invoke(ctx context.Context, name string, request, response any, opts ...grpc.CallOption) error {
 	o := callOptions{maxSend: math.MaxInt, maxReceive: math.MaxInt}
-	if err := o.read(opts); err != nil {
-		return o.finish(err)
+	unfit := o.read(opts)
+	if !s.client.stubsShareStream {
+		s.client.warnedOfStubs.Do(s.client.warnings.PlainStubs)
+		return s.invokePlain(ctx, name, request, response, &o)
+	}
+	if unfit != nil {
+		return o.finish(unfit)
 	}
 	call, result, err := s.tryStream(ctx, name, request, o.maxSend)
-	switch {
-	case call.mayHaveStarted:
-		o.setMetadata(call.metadata)
-		if err = call.statusOr(ctx, err); err == nil {
-			err = decodeResponse(result, response, o.maxReceive)
-		}
-		return stopped.Note(ctx, o.finish(err))
-	case s.client.isClosed():
+	if !call.mayHaveStarted {
+		return s.invokePlain(ctx, name, request, response, &o)
+	}
+	o.setMetadata(call.metadata)
+	if err = call.statusOr(ctx, err); err == nil {
+		err = decodeResponse(result, response, o.maxReceive)
+	}
+	return stopped.Note(ctx, o.finish(err))
+}
+
+func (s stubConn) invokePlain(ctx context.Context, name string, request, response any, o *callOptions) error {
+	if s.client.isClosed() {
 		return o.finish(s.client.errClosed(""))
 	}
-	return stopped.Note(ctx, s.client.conn.Invoke(ctx, name, request, response, opts...))
+	return stopped.Note(ctx, s.client.conn.Invoke(ctx, name, request, response, o.given...))
 }
 
 // tryStream makes a call on the stream if it can. It leaves every faulty call unstarted, so that the error is gRPC's own.

@@ -13,6 +13,7 @@ import (
 
 // callOptions are the options of a unary call of Conn.
 type callOptions struct {
+	given               []grpc.CallOption // for a plain call
 	headers, trailers   []*metadata.MD
 	onFinish            []func(error)
 	maxSend, maxReceive int // in bytes
@@ -21,6 +22,7 @@ type callOptions struct {
 // read adds the options of a call. It returns an error if the stream can't honour one, even for a call that will not
 // use the stream, so that the error does not depend on the moment.
 func (o *callOptions) read(opts []grpc.CallOption) (err error) {
+	o.given = opts
 	for _, option := range opts {
 		switch option := option.(type) {
 		case grpc.HeaderCallOption:

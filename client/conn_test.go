@@ -35,7 +35,7 @@ func openByCall(t *testing.T, b *balancer, c *Client) *stream {
 func TestConn_StoppingBalancerRefuses_MakesAPlainCallWithoutWaitingForAStream(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBalancer(t)
-		c := newTestClient(t, b)
+		c := newTestClient(t, b, WithStubsOnStream())
 		s := openByCall(t, b, c)
 		began, done := time.Now(), invoking(t, c)
 		call := s.tasks(1)[0]
@@ -50,7 +50,7 @@ func TestConn_StoppingBalancerRefuses_MakesAPlainCallWithoutWaitingForAStream(t 
 func TestConn_StreamEndsWhileNothingIsCalled_OpensNoOther(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBalancer(t)
-		openByCall(t, b, newTestClient(t, b)).end <- nil
+		openByCall(t, b, newTestClient(t, b, WithStubsOnStream())).end <- nil
 		select {
 		case <-b.streams:
 			t.Error("the idle client has opened another stream")

@@ -18,7 +18,7 @@ func Connect(address string, opts ...Option) (*Client, error) {
 	}
 	token := func(o *options) {
 		if o.token == "" {
-			o.dial = append(o.dial, e.Token)
+			o.dial = append(o.dial, dial.Own(e.Token)...)
 		}
 	}
 	return Dial(e.Target, slices.Concat([]Option{WithTransportCredentials(e.Credentials)}, opts, []Option{token})...)

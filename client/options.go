@@ -38,13 +38,19 @@ type options struct {
 	http           *http.Client
 	sent           func(bytes, total int64)
 	middleware     []func(context.Context, *Outgoing)
+	stubsOnStream  bool
 }
 
 // WithDialOptions adds gRPC options for Dial's connection. They override Dial's own. New
-// ignores them.
+// ignores them. With them, the calls of Conn are plain ones; see WithStubsOnStream.
 func WithDialOptions(o ...grpc.DialOption) Option {
 	return func(c *options) { c.dial = append(c.dial, o...) }
 }
+
+// WithStubsOnStream lets the unary calls of Conn share a stream although you have supplied the connection or dial
+// options. Such calls skip the connection's interceptors, default call options and retry policy, and all have the
+// credentials with which the stream was opened. So don't use it if these differ between calls, as for tenants.
+func WithStubsOnStream() Option { return func(c *options) { c.stubsOnStream = true } }
 
 // WithTransportCredentials sets the credentials of Dial's connection, such as those for
 // TLS. Default: plaintext. New ignores it.

@@ -10,6 +10,7 @@ import (
 
 	"reparto/internal/border/grpcport"
 	"reparto/internal/host/inmemory"
+	"reparto/internal/wire/dial"
 )
 
 // ports connects clients and workers to a Balancer. The clock of testing/synctest stands still while a goroutine
@@ -18,14 +19,14 @@ type ports struct {
 	t        TB
 	server   *grpcport.Server
 	tcp      net.Listener
-	serveTCP func()          // may be called repeatedly
-	dialer   grpc.DialOption // for connections to target
+	serveTCP func()            // may be called repeatedly
+	dialer   []grpc.DialOption // for connections to target
 	serving  sync.WaitGroup
 }
 
 // openPorts serves s until close.
 func openPorts(t TB, s *grpcport.Server, tcp net.Listener) *ports {
-	p := &ports{t: t, server: s, tcp: tcp, dialer: grpc.EmptyDialOption{}}
+	p := &ports{t: t, server: s, tcp: tcp}
 	p.serveTCP = sync.OnceFunc(func() { p.serve(tcp) })
 	if !clockIsSimulated() {
 		p.serveTCP()
@@ -33,7 +34,7 @@ func openPorts(t TB, s *grpcport.Server, tcp net.Listener) *ports {
 	}
 	var memory inmemory.Port
 	p.serve(memory.Listen())
-	p.dialer = grpc.WithContextDialer(memory.Dial)
+	p.dialer = dial.Own(grpc.WithContextDialer(memory.Dial))
 	return p
 }
 

@@ -19,13 +19,12 @@ import (
 	"sync"
 	"time"
 
-	"google.golang.org/grpc"
-
 	"reparto/client"
 	"reparto/internal/api"
 	"reparto/internal/border/grpcport"
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/store/memory"
+	"reparto/internal/wire/dial"
 	"reparto/internal/wire/optional"
 	"reparto/worker"
 )
@@ -87,7 +86,7 @@ func (b *Balancer) Address() string {
 // Client returns a client of the balancer. It is closed when the test ends.
 func (b *Balancer) Client(opts ...client.Option) *client.Client {
 	b.t.Helper()
-	c, err := client.Dial(b.ports.target(), append([]client.Option{client.WithDialOptions(b.ports.dialer)}, opts...)...)
+	c, err := client.Dial(b.ports.target(), append([]client.Option{client.WithDialOptions(b.ports.dialer...)}, opts...)...)
 	if err != nil {
 		b.t.Fatalf("dial the balancer: %v", err)
 	}
@@ -102,7 +101,7 @@ func (b *Balancer) Client(opts ...client.Option) *client.Client {
 func (b *Balancer) Work(h worker.Handlers, options ...worker.Options) {
 	o := optional.Merge(options)
 	b.t.Helper()
-	conn, err := grpc.NewClient(b.ports.target(), append(worker.DialOptions(nil), b.ports.dialer)...)
+	conn, err := dial.NewClient(b.ports.target(), append(worker.DialOptions(nil), b.ports.dialer...)...)
 	if err != nil {
 		b.t.Fatalf("dial the balancer: %v", err)
 	}

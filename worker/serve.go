@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"log/slog"
 
-	"google.golang.org/grpc"
-
 	"reparto/internal/wire/dial"
 	"reparto/internal/wire/optional"
 )
@@ -21,7 +19,7 @@ func Serve(ctx context.Context, address string, h Handlers, options ...Options) 
 	if err != nil {
 		return fmt.Errorf("worker: %w", err)
 	}
-	conn, err := grpc.NewClient(e.Target, append(DialOptions(e.Credentials), e.Token)...)
+	conn, err := dial.NewClient(e.Target, append(DialOptions(e.Credentials), dial.Own(e.Token)...)...)
 	if err != nil {
 		return fmt.Errorf("worker: connect to %q: %w", e.Target, err)
 	}

@@ -67,7 +67,7 @@ func (b *balancer) newSDK(md connMetadata, o ...grpc.DialOption) *sdk {
 	}
 	o = append(o, grpc.WithUnaryInterceptor(countCall), grpc.WithStreamInterceptor(countStream))
 	s.conn = dial(b, b.Addr().String(), append(o, grpc.WithPerRPCCredentials(md))...)
-	s.Client = client.New(s.conn)
+	s.Client = client.New(s.conn, client.WithStubsOnStream())
 	b.Cleanup(func() { s.Close() })
 	return s
 }

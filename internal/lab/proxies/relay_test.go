@@ -112,7 +112,7 @@ func passInterop(t *testing.T, conn *grpc.ClientConn) {
 		"status_code_and_message":     interop.DoStatusCodeAndMessage,
 		"special_status_message":      interop.DoSpecialStatusMessage,
 	}
-	c := client.New(conn)
+	c := client.New(conn, client.WithStubsOnStream())
 	defer c.Close()
 	if _, err := c.Submit(t.Context(), client.Task{Function: "no such function"}); err == nil { // it opens the stream
 		t.Error("the balancer has run a task with an invalid name")

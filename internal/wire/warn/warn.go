@@ -61,6 +61,13 @@ func (l *Log) NothingDeleted(function, id string) {
 		"do", "if they should not run, call CancelTasks with this filter; cancelled tasks can be deleted")
 }
 
+// PlainStubs warns that the calls of Client.Conn do not share a stream. It has no rate limit, so call it once.
+func (l *Log) PlainStubs() {
+	cmp.Or(l.To, slog.Default()).Warn(
+		"stubs on Client.Conn make plain calls, since the program has supplied the connection or dial options",
+		"do", "if their interceptors and credentials may be skipped, make the client with client.WithStubsOnStream")
+}
+
 func (l *Log) write(message, function string, args ...any) {
 	if l.admit(subject{message, function}) {
 		cmp.Or(l.To, slog.Default()).Warn(message, append([]any{"function", function}, args...)...)

@@ -1,6 +1,7 @@
 """The calls of `Client.channel`, compared with plain ones through the same balancer."""
 
 import asyncio
+import contextvars
 import hashlib
 import json
 from types import SimpleNamespace
@@ -22,7 +23,12 @@ MANY = (("x-a-bin", b"\0\xff"), ("x-a-bin", b""), *(("x-b", str(n)) for n in ran
 
 
 @pytest.fixture
-def flags(tmp_path):
+def max_payload():
+    return MAX_PAYLOAD
+
+
+@pytest.fixture
+def flags(tmp_path, max_payload):
     rights = {"root": {"submit": ["*"], "work": ["*"]}, "shop": {"submit": ["*"]}}
     rights["other"] = {"submit": ["sum"]}
     principals = [
@@ -30,7 +36,7 @@ def flags(tmp_path):
         for name, granted in rights.items()
     ]
     (tmp_path / "auth.yaml").write_text(json.dumps({"principals": principals}))
-    return [f"--auth={tmp_path}/auth.yaml", f"--max-payload={MAX_PAYLOAD}"]
+    return [f"--auth={tmp_path}/auth.yaml", f"--max-payload={max_payload}"]
 
 
 @pytest.fixture
@@ -166,6 +172,42 @@ async def test_first_call_has_the_stream_opened(balancer, service, plain_calls):
         while plain_calls:
             plain_calls.clear()
             assert (await do("later")).startswith("later")
+
+
+async def test_token_function_gives_each_call_its_own_principal(service, connect, caplog):
+    tenant = contextvars.ContextVar("tenant", default="root")
+    client = await connect(tenant.get)
+    for name in "shop", "root", "shop":
+        tenant.set(name)
+        answer = await client.channel().unary_unary(DO)(b"who")
+        assert f"key='reparto-principal', value='{name}'" in answer.decode()
+    assert caplog.text.count("shared_token=True") == 1
+
+
+async def test_token_of_one_identity_shares_the_stream(
+    balancer, service, connect, plain_calls, caplog, tmp_path
+):
+    (tmp_path / "token").write_text("shop")
+    async with Client(balancer.address, token_file=tmp_path / "token") as from_file:
+        await from_file.submit(DO, b"")
+        from_function = await connect(lambda: "shop")
+        for channel in from_file.channel(), from_function.channel(shared_token=True):
+            assert b"shop" in await channel.unary_unary(DO)(b"who")
+    assert not plain_calls and "shared_token" not in caplog.text
+
+
+@pytest.mark.parametrize("max_payload", [1 << 20])
+async def test_request_from_256_kib_is_a_plain_call(service, connect, plain_calls):
+    serialized = []
+
+    def serialize(size):
+        serialized.append(size)
+        return b"x" * size
+
+    do = (await connect()).channel().unary_unary(DO, serialize)
+    for size, plain in ((256 << 10) - 1, 0), (256 << 10, 1):
+        assert (await do(size, timeout=PATIENCE)).startswith(b"xxx")
+        assert (len(plain_calls), serialized.count(size)) == (plain, 1)
 
 
 async def test_refused_stream_is_not_tried_for_each_call(service, connect, monkeypatch):

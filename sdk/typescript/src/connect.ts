@@ -16,30 +16,36 @@ import { abortable, onAbort } from "./abort.js";
 import { messageOf } from "./causes.js";
 import type { Client } from "./client/client.js";
 import { NoVerdict } from "./errors.js";
-import { SharedCalls, type Answer } from "./stubs/shared-calls.js";
+import { onlyNames } from "./names.js";
+import { SharedCalls, type Answer, type SharingOptions } from "./stubs/shared-calls.js";
 
-const transports = new WeakMap<Client, Transport>();
+export type TransportOptions = SharingOptions;
+
+const checkNames = onlyNames<TransportOptions>("createTransport", { sharedToken: true });
+
+/** The transports of a client share one connection for their plain calls. */
+const plainTransports = new WeakMap<Client, Transport>();
 
 /**
  * Returns a transport for Connect's `createClient`, given a client of `@reparto/sdk/node`.
  *
  * Its unary calls share the stream of `submit`, so many concurrent calls cost less than with `createGrpcTransport`.
  * Each has the statuses, metadata and deadline of a plain call, and starts at most once. Streaming methods make plain
- * calls. So does any unary call that would not be the same on the stream, or that finds no stream open, such as the
- * first. Closing the client ends all calls.
+ * calls. So does any unary call that would not be the same on the stream, that has a request of 256 KiB or more, or
+ * that finds no stream open, such as the first. Closing the client ends all calls.
  *
  * Plain calls use a second connection, with the client's address, TLS and token. Errors are Connect's own, and a
  * broken connection gives UNAVAILABLE. The transport has no interceptors, and the client's `beforeSend` and `tracing`
  * do not see its calls. Pass metadata as the `headers` of a call.
  */
-export function createTransport(client: Client): Transport {
-  if (!transports.has(client)) transports.set(client, sharedTransport(client));
-  return transports.get(client)!;
+export function createTransport(client: Client, options: TransportOptions = {}): Transport {
+  checkNames(options);
+  const calls = new SharedCalls(client, timedOut, options);
+  if (!plainTransports.has(client)) plainTransports.set(client, plainTransport(calls));
+  return sharedTransport(calls, plainTransports.get(client)!);
 }
 
-function sharedTransport(client: Client): Transport {
-  const calls = new SharedCalls(client, timedOut);
-  const plain = plainTransport(calls);
+function sharedTransport(calls: SharedCalls, plain: Transport): Transport {
   return {
     stream: plain.stream,
     async unary(method, signal, timeout, header, input, values) {

@@ -18,21 +18,22 @@ import type { Client } from "./client/client.js";
 import type { Endpoint } from "./grpc/connection.js";
 import { onlyNames } from "./names.js";
 import { acceptingSerialized, StubCall, timedOut } from "./stubs/grpc-js-call.js";
-import { SharedCalls } from "./stubs/shared-calls.js";
+import { SharedCalls, type SharingOptions } from "./stubs/shared-calls.js";
 
-export interface StubOptions {
+export interface StubOptions extends SharingOptions {
   /** Those of `@grpc/grpc-js`. They run for each call, on the stream or not. */
   interceptors?: Interceptor[];
 }
 
-const checkNames = onlyNames<StubOptions>("createStub", { interceptors: true });
+const checkNames = onlyNames<StubOptions>("createStub", { interceptors: true, sharedToken: true });
 
 /**
  * Returns a stub of a generated class, such as `GreeterClient`, given a client of `@reparto/sdk/node`.
  *
  * Its unary calls share the stream of `submit`, so many concurrent calls cost less than on a plain channel. Each has the
  * statuses, metadata and deadline of a plain call, and starts at most once. Streaming methods make plain calls. So does
- * any unary call that would not be the same on the stream, or that finds no stream open, such as the first.
+ * any unary call that would not be the same on the stream, that has a request of 256 KiB or more, or that finds no
+ * stream open, such as the first.
  *
  * Plain calls use a channel with the client's address, TLS and token, which the stub's `close` ends. A unary call with
  * the option `credentials`, `host` or `parent` ends with INVALID_ARGUMENT.
@@ -47,7 +48,7 @@ export function createStub<T extends Stub>(
   options: StubOptions = {},
 ): T {
   checkNames(options);
-  const calls = new SharedCalls(client, timedOut);
+  const calls = new SharedCalls(client, timedOut, options);
   const { url, tls = {} } = calls.endpoint;
   const isSecure = url.startsWith("https:");
   const isOpen = () => getClientChannel(stub).getConnectivityState(false) !== connectivityState.SHUTDOWN;

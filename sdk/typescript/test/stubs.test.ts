@@ -1,8 +1,9 @@
 // The stubs of Connect and grpc-js on the client's stream, compared with plain ones through the same balancer.
 
+import { AsyncLocalStorage } from "node:async_hooks";
 import { execFileSync } from "node:child_process";
 import { subscribe, unsubscribe } from "node:diagnostics_channel";
-import { readFileSync } from "node:fs";
+import { readFileSync, writeFileSync } from "node:fs";
 import type { ClientHttp2Stream } from "node:http2";
 import { create, createFileRegistry, fromBinary, toBinary } from "@bufbuild/protobuf";
 import {
@@ -14,13 +15,13 @@ import {
 import { Code, ConnectError, createClient, type Transport } from "@connectrpc/connect";
 import { createGrpcTransport } from "@connectrpc/connect-node";
 import * as grpc from "@grpc/grpc-js";
-import { createTransport } from "@reparto/sdk/connect";
+import { createTransport, type TransportOptions } from "@reparto/sdk/connect";
 import { createStub } from "@reparto/sdk/grpc-js";
 import type { Client } from "@reparto/sdk/node";
-import { describe, expect, onTestFinished, test } from "vitest";
+import { describe, expect, onTestFinished, test, vi } from "vitest";
 import { Health } from "../src/gen/health_pb.js";
 import { TaskService } from "../src/gen/reparto/v1/task_pb.js";
-import { authFile, balancer, client, directory, proxy } from "./setup.js";
+import { authFile, balancer, client, directory, logger, proxy } from "./setup.js";
 import { probeWorker } from "./probe-worker.js";
 
 const MAX_PAYLOAD = 1 << 16;
@@ -122,24 +123,24 @@ function grpcCaller(stub: grpc.Client, more: grpc.CallOptions = {}): Caller {
 const libraries = [
   {
     name: "Connect",
-    shared: (sdk: Client) => connectCaller(createTransport(sdk)),
+    shared: (sdk: Client, options?: TransportOptions) => connectCaller(createTransport(sdk, options)),
     plain: (url: string) => connectCaller(createGrpcTransport({ baseUrl: url })),
   },
   {
     name: "grpc-js",
-    shared: (sdk: Client) => grpcCaller(createStub(grpc.Client, sdk)),
+    shared: (sdk: Client, options?: TransportOptions) => grpcCaller(createStub(grpc.Client, sdk, options)),
     plain: (url: string) => grpcCaller(new grpc.Client(new URL(url).host, grpc.credentials.createInsecure())),
   },
 ];
 
 /** Starts a balancer with a worker for /test.A/Do, and counts the HTTP/2 streams of this process. */
-async function start() {
+async function start(maxPayload = MAX_PAYLOAD) {
   const rights = {
     root: { submit: ["*"], work: ["*"] },
     shop: { submit: ["*"] },
     other: { submit: ["sum"] },
   };
-  const running = await balancer(authFile(rights), `--max-payload=${MAX_PAYLOAD}`);
+  const running = await balancer(authFile(rights), `--max-payload=${maxPayload}`);
   const url = running.grpc;
   const worker = await probeWorker(url, "root");
   const counts = { plain: 0, streams: 0 };
@@ -217,6 +218,48 @@ describe.each(libraries)("$name", ({ shared, plain }) => {
     while (counts.plain > 0) {
       counts.plain = 0;
       expect((await call("later")).text).toMatch(/^later.*shop/);
+    }
+  });
+
+  test("a token function gives each call its own principal", async () => {
+    const { url } = await start();
+    const [tenant, warn] = [new AsyncLocalStorage<string>(), vi.fn()];
+    const sdk = client(url, "grpc", {
+      token: async () => tenant.getStore() ?? "root",
+      logger: { ...logger, warn },
+    });
+    await sdk.submit("/test.A/Do", ""); // it opens the stream
+    const names = ["shop", "root", "shop", "root"];
+    const answers = await Promise.all(names.map((name) => tenant.run(name, () => shared(sdk)("who"))));
+    expect(answers.map(({ text }) => /shop|root/.exec(text!)?.[0])).toEqual(names);
+    expect(warn.mock.calls).toEqual([[expect.stringContaining("sharedToken: true")]]);
+  });
+
+  test("a token of one identity shares the stream", async () => {
+    const { url, counts } = await start();
+    const [tokenFile, warn] = [`${directory()}/token`, vi.fn()];
+    writeFileSync(tokenFile, "shop");
+    for (const [access, options] of [
+      [{ tokenFile }, {}],
+      [{ token: () => "shop" }, { sharedToken: true }],
+    ]) {
+      const sdk = client(url, "grpc", { ...access, logger: { ...logger, warn } });
+      await sdk.submit("/test.A/Do", "");
+      expect((await shared(sdk, options as TransportOptions)("who")).text).toContain("shop");
+    }
+    expect([counts.plain, warn.mock.calls]).toEqual([0, []]);
+  });
+
+  test("a request from 256 KiB is a plain call", async () => {
+    const { counts, open } = await start(1 << 20);
+    const call = shared(await open());
+    const framing = 4; // of the message's one field
+    for (const [size, plain] of [
+      [(256 << 10) - 1, 0],
+      [256 << 10, 1],
+    ] as const) {
+      const { code } = await call("x".repeat(size - framing));
+      expect([code, counts.plain]).toEqual([0, plain]);
     }
   });
 

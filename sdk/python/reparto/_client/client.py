@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import logging
 from typing import TYPE_CHECKING
 
+from .._switches import is_on
 from .calls import _Calls
 from .environment import DEFAULT_ADDRESS
 from .options import ClientOptions
@@ -13,6 +15,8 @@ from .sync import SyncClient
 if TYPE_CHECKING:
     import grpc
     from typing_extensions import Unpack
+
+log = logging.getLogger("reparto")
 
 
 class Client(_Calls):
@@ -54,18 +58,21 @@ class Client(_Calls):
     get them. To get such a large result from `submit`, pass `returns=BinaryIO`.
     """
 
+    _has_warned_of_stubs = False
+
     @staticmethod
     def sync(address: str = DEFAULT_ADDRESS, **options: Unpack[ClientOptions]) -> SyncClient:
         """Return a client whose methods block, and which any number of threads may share."""
         return SyncClient(address, **options)
 
-    def channel(self) -> grpc.aio.Channel:
+    def channel(self, *, shared_token: bool = False) -> grpc.aio.Channel:
         """Return a channel for the generated stubs of gRPC services that run as workers.
 
         Its unary calls share the stream of `submit`, so many concurrent calls cost less than on a
         plain channel. Each has the statuses, metadata and deadline of a plain call, and starts at
         most once. Streaming methods make plain calls. So does any unary call that would not be the
-        same on the stream, or that finds no stream open, such as the first.
+        same on the stream, that has a request of 256 KiB or more, or that finds no stream open,
+        such as the first.
 
         Call it in the client's event loop. Closing the client closes the channel.
 
@@ -80,6 +87,12 @@ class Client(_Calls):
         - `Client.sync` has no channel. For blocking stubs, use `grpc.insecure_channel` or
           `grpc.secure_channel`.
 
+        Args:
+            shared_token: If the client's `token` is a function, all calls are plain ones, so that
+                each has the token of its own caller. The client logs that once. Pass True if the
+                function returns the same identity for all callers: then the calls share the stream,
+                and the token with which it was opened.
+
         Raises:
             NotImplementedError: The client is a fake, or a fake intercepts its calls.
         """
@@ -88,7 +101,14 @@ class Client(_Calls):
                 "a fake has no channel for gRPC stubs: use reparto.testing.balancer"
             )
         connection = self._connect()
-        return StubChannel(self, connection.submitter, connection.plain_calls)
+        shares = is_on("shared_token", shared_token) or not self._endpoint.calls_for_token
+        if not shares and not self._has_warned_of_stubs:
+            self._has_warned_of_stubs = True
+            log.warning(
+                "stubs on Client.channel make plain calls, since the client's token is a function: "
+                "if it returns the same identity for all callers, pass shared_token=True"
+            )
+        return StubChannel(self, connection.submitter, connection.plain_calls, shares_stream=shares)
 
     async def __aenter__(self) -> Client:
         self._reopen()

@@ -25,6 +25,8 @@ MethodOn = Callable[[grpc.aio.Channel], Any]
 
 _MAX_ENTRIES = 256  # of a call's metadata; the balancer limits the entries of a frame
 _MAX_TIMEOUT = 1e8  # seconds; a longer one may not fit its field
+# A plain call from this size in bytes. On the stream, the request would delay the small ones.
+_LARGE_REQUEST = 256 << 10
 
 
 class StubChannel(grpc.aio.Channel):  # type: ignore[misc]
@@ -32,10 +34,13 @@ class StubChannel(grpc.aio.Channel):  # type: ignore[misc]
 
     Args:
         client: Stays referenced, since the stream ends when its client is garbage-collected.
+        shares_stream: False makes all calls plain ones.
     """
 
-    def __init__(self, client: object, submitter: Submitter, plain: PlainCalls) -> None:
-        self.submitter = submitter
+    def __init__(
+        self, client: object, submitter: Submitter, plain: PlainCalls, *, shares_stream: bool
+    ) -> None:
+        self.submitter, self.shares_stream = submitter, shares_stream
         self.loop = asyncio.get_running_loop()
         self.is_closed = False
         self._client, self._plain = client, plain
@@ -125,11 +130,18 @@ class UnaryMethod:
                 "Client.channel can't honour credentials or compression in a unary call: "
                 "make this call on a channel of grpc.aio"
             )
-        entries = tuple(metadata or ())
-        options = {"metadata": entries, "wait_for_ready": wait_for_ready}
+        call = self._begin(request, timeout, tuple(metadata or ()), wait_for_ready)
+        return call
+
+    def _begin(
+        self, request: Any, timeout: float | None, entries: tuple[Any, ...], waits: bool | None
+    ) -> Any:
+        options = {"metadata": entries, "wait_for_ready": waits}
         payload = self._payload(request) if self._may_share(timeout, entries) else None
         if payload is None:
             return self._call_plain(self._serialize, request, timeout=timeout, **options)
+        if len(payload) >= _LARGE_REQUEST:
+            return self.call_instead(payload, timeout, options)
         fields = self._fields
         if timeout or entries:
             task = pb.StreamTask(timeout_ms=milliseconds(timeout or 0))
@@ -146,6 +158,8 @@ class UnaryMethod:
 
     def _may_share(self, timeout: float | None, entries: tuple[Any, ...]) -> bool:
         """Leave each faulty call to a plain one, so that the error is grpcio's own."""
+        if not self.channel.shares_stream:
+            return False
         if timeout is not None and not 0 < timeout < _MAX_TIMEOUT:
             return False
         if len(entries) > _MAX_ENTRIES or entries and not all(starmap(is_ordinary, entries)):

@@ -8,12 +8,14 @@ import { rememberRoutes } from "./routes.js";
 import { Submitter } from "./submitter.js";
 import { Channel } from "../grpc/channel.js";
 import { type Endpoint } from "../grpc/connection.js";
+import type { Logger } from "../log.js";
 
 /** What the stubs of gRPC services need of a client. */
 export interface GrpcParts {
   endpoint: Endpoint;
   submitter: Submitter;
   closed: AbortSignal;
+  logger: Logger | undefined;
 }
 
 const parts = new WeakMap<Client, GrpcParts>();
@@ -39,6 +41,6 @@ export function grpcClient(endpoint: Endpoint, options: CommonClientOptions): Cl
     blobs: new Blobs(transport, () => createHash("sha256"), options),
     stream: submitter,
   });
-  parts.set(client, { endpoint, submitter, closed: caller.closed });
+  parts.set(client, { endpoint, submitter, closed: caller.closed, logger: caller.settings.logger });
   return client;
 }

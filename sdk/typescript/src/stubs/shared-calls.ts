@@ -5,7 +5,9 @@ import { Code } from "@connectrpc/connect";
 import type { Client } from "../client/client.js";
 import { partsOf, type GrpcParts } from "../client/grpc-client.js";
 import type { Call } from "../client/submit-stream.js";
+import { warnOnce } from "../doubts.js";
 import { fromFrame, neverRan } from "../errors.js";
+import { flag } from "../flag.js";
 import { StreamTaskSchema, type StreamOutcome } from "../gen/reparto/v1/task_pb.js";
 import { StatusSchema } from "../gen/status_pb.js";
 import type { Endpoint } from "../grpc/connection.js";
@@ -16,7 +18,18 @@ import { base64, decodeMetadata, encodeMetadata, HEADER, TRAILER, type Entry } f
 const OWN_TOKEN = "reparto-authorization";
 /** A longer timeout may not fit its field. */
 const LONGEST_TIMEOUT_MS = 1e11;
+/** A plain call from this size in bytes. On the stream, the request would delay the small ones behind it. */
+const LARGE_REQUEST = 256 << 10;
 const EMPTY_TASK = create(StreamTaskSchema, { methodCall: true });
+
+export interface SharingOptions {
+  /**
+   * If the client's `token` is a function, all calls are plain ones, so that each has the token of its own caller.
+   * The SDK logs that once. Pass true if the function returns the same identity for all callers: then the calls share
+   * the stream, and the token with which it was opened. Default: false.
+   */
+  sharedToken?: boolean;
+}
 
 export interface Request {
   /** Such as `/helloworld.Greeter/SayHello`. */
@@ -52,17 +65,29 @@ export class SharedCalls {
   /** Aborts with a `NoVerdict` when the client is closed. */
   readonly closed: AbortSignal;
   readonly #submitter: GrpcParts["submitter"];
+  readonly #sharesStream: boolean;
 
   /** `timedOut` returns the reason with which a call is cancelled at its deadline. */
   constructor(
     client: Client,
     private readonly timedOut: () => unknown,
+    { sharedToken }: SharingOptions,
   ) {
-    ({ endpoint: this.endpoint, closed: this.closed, submitter: this.#submitter } = partsOf(client));
+    const parts = partsOf(client);
+    ({ endpoint: this.endpoint, closed: this.closed, submitter: this.#submitter } = parts);
+    this.#sharesStream = flag("sharedToken", sharedToken) || !this.endpoint.callsForToken;
+    if (this.#sharesStream) return;
+    const cause = "stubs make plain calls, since the client's token is a function";
+    const remedy = "if it returns the same identity for all callers, pass { sharedToken: true }";
+    warnOnce("plain stubs", `${cause}: ${remedy}`, parts.logger);
   }
 
-  /** Begins a call. It returns nothing for a faulty one, so that the plain call reports the library's own error. */
+  /**
+   * Begins a call, or returns nothing if it must be a plain one. That includes a faulty call, so that the error is the
+   * library's own.
+   */
   start({ path, payload, metadata, timeoutMs }: Request): SharedCall | undefined {
+    if (!this.#sharesStream || payload.length >= LARGE_REQUEST) return undefined;
     const isTimed = timeoutMs !== Infinity;
     if (isTimed && !(timeoutMs > 0 && timeoutMs < LONGEST_TIMEOUT_MS)) return undefined;
     const encoded = encodeMetadata(metadata);

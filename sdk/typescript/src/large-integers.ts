@@ -4,8 +4,6 @@
 import { warnOnce } from "./doubts.js";
 import { newId } from "./ids.js";
 
-/** Matches every number that may exceed a double, and little else. */
-const LARGE_NUMBER = /(?:^|[\s:,[-])\d{16}|\d[eE]\+?\d{3}/;
 /** Matches an escape, a quote or a number. */
 const TOKEN = /\\.|"|-?\d[\d.eE+-]*/g;
 const LONG_INTEGER = /^-?\d{16,}$/;
@@ -16,7 +14,8 @@ type Reviver = (key: string, value: never) => unknown;
 export function parseJson(text: string, reviver?: Reviver): unknown {
   const revive = reviver as Parameters<typeof JSON.parse>[1];
   const value: unknown = JSON.parse(text, revive); // first, so that an error is about the text as it came
-  const integers = LARGE_NUMBER.test(text) ? largeIntegersIn(text) : undefined;
+  const unrevived: unknown = revive ? JSON.parse(text) : value; // a reviver may hide a number
+  const integers = hasUnsafeNumber(unrevived) ? largeIntegersIn(text) : undefined;
   if (!integers?.length) return value;
 
   const prefix = newId();
@@ -30,6 +29,19 @@ export function parseJson(text: string, reviver?: Reviver): unknown {
     if (typeof member === "string" && member.startsWith(prefix)) return BigInt(member.slice(prefix.length));
     return revive ? revive(key, member) : member;
   });
+}
+
+/** Reports whether a parsed value has a number beyond 2^53. A search of its text would also stop at most UUIDs. */
+function hasUnsafeNumber(parsed: unknown): boolean {
+  const open: object[] = [[parsed]]; // no recursion, since JSON.parse takes any depth
+  for (let next; (next = open.pop());) {
+    const members: unknown[] = Array.isArray(next) ? next : Object.values(next);
+    for (const member of members) {
+      if (typeof member === "number" && Math.abs(member) > Number.MAX_SAFE_INTEGER) return true;
+      if (typeof member === "object" && member !== null) open.push(member);
+    }
+  }
+  return false;
 }
 
 /** Returns the integers in valid JSON that a number would change. It warns once of a number that becomes Infinity. */

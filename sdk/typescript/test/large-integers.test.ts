@@ -33,6 +33,13 @@ test("all that JSON.stringify writes of numbers comes back as numbers", async ()
   expect(parseJson(others)).toEqual(JSON.parse(others));
 });
 
+test("a large integer is found at any depth, and behind a reviver", () => {
+  const depth = 1000;
+  expect(json(parseJson(`${"[".repeat(depth)}${ID}${"]".repeat(depth)}`))).toContain(`${ID}`);
+  const toSet = (_: string, member: unknown) => (Array.isArray(member) ? new Set(member) : member);
+  expect(parseJson(`{"a":[-${ID}]}`, toSet)).toEqual({ a: new Set([-ID]) });
+});
+
 test("invalid JSON, a circle and the key __proto__ are treated as without a bigint", () => {
   expect(() => parseJson(`{${ID}: 1}`)).toThrow(SyntaxError);
   expect(() => parseJson(`[0${ID}]`)).toThrow(SyntaxError);
@@ -73,7 +80,7 @@ describe.each(["grpc", "http", "fake"] as const)("large integers by %s", (port) 
 
   test("they pass arguments, steps, children, signals and results", async () => {
     const echo = defineFunction<unknown, unknown>("echo");
-    const flow = defineJob<{ id: bigint }, unknown[]>("flow", { output: true });
+    const flow = defineJob<{ id: number | bigint }, unknown[]>("flow", { output: true });
     await using c = await serve((options) =>
       new Worker(options)
         .task(echo, (task) => task.json())

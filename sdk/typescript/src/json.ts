@@ -2,11 +2,13 @@
 
 import { quote } from "./check.js";
 import { handlerScope, warnOnce } from "./doubts.js";
-import { stringifyJson } from "./large-integers.js";
+import { arrivesAsNumber, stringifyJson } from "./large-integers.js";
 import type { Logger } from "./log.js";
 
 /** At this depth the check asks `JSON.stringify` whether the value is circular. */
 const SUSPECT_DEPTH = 64;
+
+const BIGINT = "the type bigint, so TypeScript reads this value as a number";
 
 /**
  * Formats a value as JSON, for a payload or a result. `undefined` becomes `null`, a value with `toJSON`
@@ -28,26 +30,48 @@ const SUSPECT_DEPTH = 64;
  * for most integers above 2^53. All other numbers are numbers. The SDK writes a `bigint` as a JSON integer with all
  * its digits, so an ID from Go or Python passes unchanged.
  *
- * So a field with 64-bit IDs has the type `number | bigint`. `String(id)` always has the digits that were sent, and
- * `z.coerce.string()` is a schema for it. For a `bigint`, write `BigInt(String(id))`: `BigInt(id)` and
- * `z.coerce.bigint()` change the last digits of a number above 2^53. `JSON.stringify` throws for a `bigint`; use the
- * SDK's `json(value)`. An agent's model and a chat's page get a `bigint` as a string of its digits, as from the
- * result of a tool.
+ * So `7n` arrives as `7`, and a field with 64-bit IDs has the type `number | bigint`. A definition with any other
+ * `bigint` in its types compiles only with a schema, which must make the `bigint` again. Without a schema, the sender
+ * warns once of a `bigint` that arrives as a number.
+ *
+ * `String(id)` always has the digits that were sent, and `z.coerce.string()` is a schema for it. For a `bigint`, write
+ * `BigInt(String(id))` or `z.coerce.string().transform(BigInt)`: `BigInt(id)` and `z.coerce.bigint()` change the last
+ * digits of a number above 2^53. `JSON.stringify` throws for a `bigint`; use the SDK's `json(value)`. An agent's model
+ * and a chat's page get a `bigint` as a string of its digits, as from the result of a tool.
  */
 export function json(value: unknown): string {
   return jsonOf(handlerScope.logger() ? "result" : "payload", value);
 }
 
+/** Like `json`, for a reader that does not depend on the type of an integer, such as a model. */
+export function jsonText(value: unknown): string {
+  return jsonOf(handlerScope.logger() ? "result" : "payload", value, { takesAnyInteger: true });
+}
+
+interface JsonOptions {
+  /** Gets the warnings. */
+  logger?: Logger;
+  /** The reader has a schema, or does not tell a number from a bigint. */
+  takesAnyInteger?: boolean;
+}
+
 /** Like `json`. Less is refused in a result, because its handler has done its work. */
-export function jsonOf(what: "payload" | "result", value: unknown, logger?: Logger): string {
+export function jsonOf(what: "payload" | "result", value: unknown, options: JsonOptions = {}): string {
   const losses: Loss[] = [];
   findLosses(value, "", 0, losses);
+  if (losses.length > 0) report(what, losses, options);
+  return stringifyJson(value) ?? "null";
+}
+
+function report(what: "payload" | "result", losses: Loss[], { logger, takesAnyInteger }: JsonOptions): void {
   const describe = ({ path, kind, remedy }: Loss) =>
     `${quote(`value${path}`, 200)}: JSON has no form for ${kind}: ${remedy}`;
   const refused = losses.find(({ refusedIn }) => refusedIn === "all" || refusedIn === what);
   if (refused) throw new TypeError(`invalid JSON at ${describe(refused)}`);
-  for (const loss of losses) warnOnce(loss.kind, `a ${what} arrives changed at ${describe(loss)}`, logger);
-  return stringifyJson(value) ?? "null";
+  for (const loss of losses) {
+    if (loss.kind === BIGINT && takesAnyInteger) continue;
+    warnOnce(loss.kind, `a ${what} arrives changed at ${describe(loss)}`, logger);
+  }
 }
 
 interface Loss {
@@ -84,6 +108,10 @@ function lossOf(value: unknown, key: string | number): Loss | undefined {
   switch (typeof value) {
     case "number":
       return Number.isFinite(value) ? undefined : lost(`${value}`, "pass null or a string", "payload");
+    case "bigint": // never refused: a program that works with most large IDs would fail for a few
+      return arrivesAsNumber(value)
+        ? lost(BIGINT, "send a string, or read it with BigInt(String(value)) or a schema")
+        : undefined;
     case "function":
     case "symbol":
       return lost(`a ${typeof value}`, "leave it out");

@@ -44,6 +44,11 @@ function hasUnsafeNumber(parsed: unknown): boolean {
   return false;
 }
 
+/** Reports whether `parseJson` returns a number for this integer. */
+export function arrivesAsNumber(integer: bigint): boolean {
+  return String(Number(integer)) === String(integer);
+}
+
 /** Returns the integers in valid JSON that a number would change. It warns once of a number that becomes Infinity. */
 function largeIntegersIn(text: string): RegExpExecArray[] {
   const integers: RegExpExecArray[] = [];

@@ -193,7 +193,7 @@ describe.each([6, 7])("with the AI SDK %i", (version) => {
   });
 
   test("the model gets a child's large integer as a string", async () => {
-    const typed = defineFunction<object, bigint[]>("typed");
+    const typed = defineFunction<object, (number | bigint)[]>("typed");
     const tools = { typed: childTool(typed, ai.tool({ inputSchema })) };
     const { c, answer } = await start({ model: calling(calls("typed")), tools });
     c.task(typed, () => [1234567890123456789n]);

@@ -1,7 +1,7 @@
 // Which calls of tools need a person's approval. What an earlier pass has decided outranks today's rules.
 
 import type { Content } from "../content.js";
-import { json } from "../json.js";
+import { jsonText } from "../json.js";
 import { ChildFailed } from "../worker/steps/errors.js";
 import { derivedName } from "../worker/steps/names.js";
 import type { ChatOutput } from "./chat-output.js";
@@ -70,7 +70,7 @@ export class Approvals {
   async #ask(name: string, call: Call): Promise<Verdict | undefined> {
     const { chat, pass } = this;
     const { approvals = "approve", approvalTimeout: timeToLive } = this.options;
-    const question = json({ tool: call.tool, arguments: json(call.input) });
+    const question = jsonText({ tool: call.tool, arguments: jsonText(call.input) });
     const options = { manual: true, timeToLive };
     if (!chat?.isCurrentFormat) return await verdictOf(pass.context.call(name, approvals, question, options));
     if (!pass.has(name) && (await chat.stop.isRequested())) return undefined;

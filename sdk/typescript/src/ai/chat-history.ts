@@ -1,7 +1,7 @@
 // What the model remembers of a chat.
 
 import { decodeQuestion, removeReplaced } from "../chat/signals.js";
-import { json } from "../json.js";
+import { jsonText } from "../json.js";
 import { parseJson } from "../large-integers.js";
 import type { Part } from "./reply.js";
 import type { Message } from "./settings.js";
@@ -66,7 +66,7 @@ export class ChatHistory {
       kept.push(entry);
     }
     const types: Types = [];
-    return json({ chat: flattened(kept.reverse(), types), types });
+    return jsonText({ chat: flattened(kept.reverse(), types), types });
   }
 }
 
@@ -98,7 +98,7 @@ function withoutAuthority(reply: Message[]): Message[] {
 }
 
 function sizeOf(value: unknown): number {
-  return Buffer.byteLength(json(flattened(value, [])));
+  return Buffer.byteLength(jsonText(flattened(value, [])));
 }
 
 /** Drops the files and long results of a reply. The model still knows which tools it has called. */

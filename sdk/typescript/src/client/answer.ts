@@ -4,7 +4,7 @@ import type { Reason } from "../errors.js";
 import { isJsonString } from "../json-string.js";
 import { onlyNames } from "../names.js";
 import type { Caller } from "./caller.js";
-import { payloadOf } from "./convert.js";
+import { contentOf } from "./convert.js";
 import { infoOf, type TaskInfo } from "./info.js";
 import type { CallOptions } from "./options.js";
 
@@ -41,7 +41,7 @@ async function outcomeOf(value: unknown, { function: fn, fail }: AnswerOptions) 
     return {
       failure: { reason: string("fail", fail), message: string("message", (value ?? "") as string, 8192) },
     };
-  const data = payloadOf(fn ?? "", value);
+  const data = contentOf(fn ?? "", "output", value);
   const result = data instanceof Blob ? new Uint8Array(await data.arrayBuffer()) : data;
   return { result, resultJsonString: isJsonString(fn ?? "", result) };
 }

@@ -88,14 +88,14 @@ func (s stubConn) Invoke(ctx context.Context, name string, request, response any
 	if err = call.statusOr(ctx, err); err == nil {
 		err = decodeResponse(result, response, o.maxReceive)
 	}
-	return stopped.Note(ctx, o.finish(err))
+	return stopped.NoteFor(ctx, name, o.finish(err))
 }
 
 func (s stubConn) invokePlain(ctx context.Context, name string, request, response any, o *callOptions) error {
 	if s.client.isClosed() {
 		return o.finish(s.client.errClosed(""))
 	}
-	return stopped.Note(ctx, s.client.conn.Invoke(ctx, name, request, response, o.given...))
+	return stopped.NoteFor(ctx, name, s.client.conn.Invoke(ctx, name, request, response, o.given...))
 }
 
 // tryStream makes a call on the stream if it can. It leaves every faulty call unstarted, so that the error is gRPC's own.

@@ -97,7 +97,7 @@ func (c *Client) submitFunc(ctx context.Context, t *Task, done func(Outcome, err
 
 // notingStop returns a done function that passes its error through stopped.Note.
 func notingStop(ctx context.Context, done func(Outcome, error)) func(Outcome, error) {
-	return func(o Outcome, err error) { done(o, stopped.Note(ctx, err)) }
+	return func(o Outcome, err error) { done(o, stopped.NoteFor(ctx, "client.Client.SubmitFunc", err)) }
 }
 
 // admitFunc admits a call of SubmitFunc, or settles it with the error that prevents this.

@@ -4,6 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
+	"regexp"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -11,7 +14,9 @@ import (
 	"time"
 
 	"reparto/client"
+	"reparto/internal/test/testkit"
 	"reparto/worker"
+	"reparto/worker/typed"
 )
 
 // stoppable is the handler of a job, which returns its result. isFirst is true in the attempt that is stopped.
@@ -44,6 +49,69 @@ func eachStop(t *testing.T, work stoppable, want string) {
 	for _, stop := range []string{"deploy", "timeout"} {
 		t.Run(stop, func(t *testing.T) { stopOnce(t, stop, work, want) })
 	}
+}
+
+func TestResult_StopVoidsIt_LogsTheOperation(t *testing.T) {
+	echo := typed.Define[int, int]("echo")
+	for want, operation := range map[string]func(context.Context) error{
+		"worker.Step":           func(ctx context.Context) error { return save(ctx, "row", 1) },
+		"worker.Emit":           func(ctx context.Context) error { return worker.Emit(ctx, []byte("row")) },
+		"client.Client.Get":     func(ctx context.Context) error { return errorOf(client.FromContext(ctx).Get(ctx, "run")) },
+		"typed.Function.Submit": func(ctx context.Context) error { return errorOf(echo.Submit(ctx, client.FromContext(ctx), 1)) },
+		"client.Client.SubmitFunc": func(ctx context.Context) error {
+			ended := make(chan error)
+			client.FromContext(ctx).SubmitFunc(ctx, client.Task{Function: "echo"}, func(_ client.Outcome, err error) {
+				ended <- err
+			})
+			return <-ended
+		},
+	} {
+		t.Run(want, func(t *testing.T) {
+			log := logOfTimeout(t, func(ctx context.Context) error {
+				_ = operation(ctx)
+				return nil
+			})
+			place := `\S*_test.go:\d+`
+			if want == "client.Client.SubmitFunc" {
+				place = `""`
+			}
+			line := regexp.MustCompile(`result does not count.* task_id=run .* operation=` + want + ` called_at=` + place)
+			if len(line.FindAllString(log, -1)) != 1 || strings.Count(log, "does not count") != 1 {
+				t.Errorf("want one line that matches %s, got:\n%s", line, log)
+			}
+		})
+	}
+}
+
+func TestResult_NoStopVoidsIt_LogsNoOperation(t *testing.T) {
+	for name, afterStop := range map[string]func(context.Context) error{
+		"a late result":    func(context.Context) error { return nil },
+		"the step's error": func(ctx context.Context) error { return save(ctx, "row", 1) },
+		"a call without the stop": func(ctx context.Context) error {
+			return errorOf(client.FromContext(ctx).Get(context.WithoutCancel(ctx), "run"))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			if log := logOfTimeout(t, afterStop); strings.Contains(log, "does not count") {
+				t.Errorf("the log has:\n%s", log)
+			}
+		})
+	}
+}
+
+// logOfTimeout returns the warnings of a worker whose handler calls afterStop when its only attempt has timed out.
+func logOfTimeout(t *testing.T, afterStop func(context.Context) error) string {
+	var log testkit.Output
+	atSite(t, func(s *site) {
+		w := s.work(runs(func(ctx context.Context) error {
+			<-ctx.Done()
+			return afterStop(ctx)
+		}), worker.Options{Log: log.Logger(slog.LevelWarn)})
+		task := client.DurableTask{Function: "run", ID: "run", MaxAttempts: 1, AttemptTimeout: time.Second}
+		_, _ = s.Client.Run(s.Context(), task)
+		w.stop()
+	})
+	return log.String()
 }
 
 func TestResult_OperationHasGivenTheStop_DoesNotCount(t *testing.T) {

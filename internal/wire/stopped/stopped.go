@@ -71,5 +71,5 @@ func (r reader) Read(p []byte) (int, error) {
 	if errors.Is(err, io.EOF) {
 		return n, err
 	}
-	return n, Note(r.ctx, err)
+	return n, NoteFor(r.ctx, "Read of a payload or an input", err)
 }

@@ -9,6 +9,7 @@ import (
 
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/text/clip"
+	"reparto/internal/wire/stopped"
 )
 
 // Ending is how a pass ends. Waits, Again and Err override the handler's result; at most one of them is set.
@@ -19,6 +20,8 @@ type Ending struct {
 	Again bool
 	// Err fails the attempt.
 	Err error
+	// StoppedIn is set if Err replaces a result or a wait, because this operation has given the handler its stop.
+	StoppedIn *stopped.Operation
 	// Step is for the attempt's failure, if it has one: the name of the call whose error has escaped, or "".
 	Step string
 	// The other fields are for the TaskResult.
@@ -106,7 +109,7 @@ func (r *Run) end(exit Exit) (end Ending) {
 	}
 	switch {
 	case r.interrupted != nil && (err == nil || errors.Is(err, ErrSuspended)):
-		return Ending{Err: r.interrupted}
+		return Ending{Err: r.interrupted, StoppedIn: new(r.interruptedIn)}
 	case r.interrupted != nil:
 		return end
 	case r.verdict != nil:

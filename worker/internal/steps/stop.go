@@ -1,6 +1,10 @@
 package steps
 
-import "context"
+import (
+	"context"
+
+	"reparto/internal/wire/stopped"
+)
 
 // NoteStop is called when an operation gives the handler an error. If the attempt has ended, the handler may take that
 // error for one bad item and go on. So neither its result counts, nor the values of the steps around the operation.
@@ -14,6 +18,14 @@ func (r *Run) NoteStop(ctx context.Context, err error) {
 	defer r.mu.Unlock()
 	r.spoilSteps(outer)
 	if r.phase == live {
-		r.interrupted = err
+		r.interrupt(err)
+	}
+}
+
+// interrupt records that the end of the assignment has ended an operation. The caller holds r.mu.
+func (r *Run) interrupt(err error) {
+	r.interrupted = err
+	if r.interruptedIn.Name == "" {
+		r.interruptedIn = stopped.Current(r.host.Attempt)
 	}
 }

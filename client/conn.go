@@ -15,6 +15,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	pb "reparto/gen/reparto/v1"
+	"reparto/internal/wire/callwait"
 	"reparto/internal/wire/method"
 	"reparto/internal/wire/stopped"
 )
@@ -71,6 +72,7 @@ func (s stubConn) NewStream(
 
 // Invoke implements grpc.ClientConnInterface.
 func (s stubConn) Invoke(ctx context.Context, name string, request, response any, opts ...grpc.CallOption) error {
+	defer callwait.Begin(ctx, name)()
 	o := callOptions{maxSend: math.MaxInt, maxReceive: math.MaxInt}
 	unfit := o.read(opts)
 	if !s.client.stubsShareStream {

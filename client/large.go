@@ -16,6 +16,7 @@ import (
 	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/blob/transfer"
+	"reparto/internal/wire/callwait"
 	"reparto/internal/wire/convert"
 	"reparto/internal/wire/dial"
 	"reparto/internal/wire/remedy"
@@ -71,6 +72,7 @@ func (c *Client) SubmitLarge(ctx context.Context, t Task, payload io.Reader) (*O
 		return nil, err
 	}
 	defer end()
+	defer callwait.Begin(ctx, t.Function)()
 	finish := func(Outcome, error) {}
 	if c.opt.tracer != nil {
 		finish = t.trace(ctx, &c.opt, finish)

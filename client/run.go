@@ -10,6 +10,7 @@ import (
 	"reparto/client/internal/retry"
 	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
+	"reparto/internal/wire/callwait"
 )
 
 // Run enqueues a task and blocks until it has its outcome, or ctx ends. The end of ctx
@@ -28,6 +29,7 @@ func (c *Client) Run(ctx context.Context, t DurableTask) (Outcome, error) {
 		return Outcome{}, err
 	}
 	id := k.wire.TaskId
+	defer callwait.Begin(ctx, k.wire.Function)()
 	waiting, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(c.life, cancel)()

@@ -4,10 +4,12 @@ import (
 	"context"
 	"errors"
 	"iter"
+	"sync"
 
 	"google.golang.org/grpc/codes"
 
 	"reparto/gen/reason"
+	"reparto/internal/wire/callwait"
 	"reparto/internal/wire/stopped"
 )
 
@@ -101,7 +103,12 @@ func (s *Stream) read(take func([]byte) bool) {
 		s.err = err
 		return
 	}
-	s.out, s.err = newStreamCall(c, &t, take).run(s.ctx)
+	end := sync.OnceFunc(callwait.Begin(s.ctx, t.Function))
+	defer end()
+	s.out, s.err = newStreamCall(c, &t, func(piece []byte) bool {
+		end() // the task has a slot
+		return take(piece)
+	}).run(s.ctx)
 	s.err = stopped.Note(s.ctx, s.err) // the task expires at the deadline of the context
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"reparto/internal/wire/callwait"
 	"reparto/internal/wire/stopped"
 )
 
@@ -28,6 +29,7 @@ func (c *Client) Submit(ctx context.Context, t Task) (Outcome, error) {
 		return Outcome{}, errContext(ctx, t.ID)
 	}
 	c.opt.prepare(ctx, &t)
+	defer callwait.Begin(ctx, t.Function)()
 	k := c.spare()
 	k.deadline = t.begin(ctx)
 	k.task = t
@@ -88,16 +90,20 @@ func (c *Client) submitFunc(ctx context.Context, t *Task, done func(Outcome, err
 		done = t.trace(ctx, &c.opt, done)
 	}
 	if stopped.IsObserved(ctx) {
-		done = notingStop(ctx, done)
+		done = reportingToWorker(ctx, t.Function, done)
 	}
 	if !c.admitFunc(ctx, t, deadline, done, next) {
 		done(Outcome{}, c.errClosed(t.ID))
 	}
 }
 
-// notingStop returns a done function that passes its error through stopped.Note.
-func notingStop(ctx context.Context, done func(Outcome, error)) func(Outcome, error) {
-	return func(o Outcome, err error) { done(o, stopped.NoteFor(ctx, "client.Client.SubmitFunc", err)) }
+// reportingToWorker reports a handler's call to its worker, and returns a done function that reports the call's end.
+func reportingToWorker(ctx context.Context, function string, done func(Outcome, error)) func(Outcome, error) {
+	end := callwait.Begin(ctx, function)
+	return func(o Outcome, err error) {
+		end()
+		done(o, stopped.NoteFor(ctx, "client.Client.SubmitFunc", err))
+	}
 }
 
 // admitFunc admits a call of SubmitFunc, or settles it with the error that prevents this.

@@ -23,6 +23,7 @@ import (
 	"reflect"
 
 	"reparto/client"
+	"reparto/internal/wire/callwait"
 	"reparto/internal/wire/jsonstring"
 	"reparto/internal/wire/optional"
 	"reparto/internal/wire/warn"
@@ -102,6 +103,7 @@ func (f Function[In, Out]) Run(
 
 // Wait returns the result of an enqueued task, which must be one of this function.
 func (f Function[In, Out]) Wait(ctx context.Context, c *client.Client, id string) (Out, error) {
+	defer callwait.Begin(ctx, f.name)()
 	return f.Result(c.Wait(ctx, id))
 }
 

@@ -74,6 +74,23 @@ def call(balancer, method, request, response, streams=False):
         return [response.FromString(each) for each in (answer if streams else [answer])]
 
 
+async def test_parent_warns_if_all_processes_wait_for_their_worker(start, client, tmp_path):
+    (tmp_path / "waiting.py").write_text(
+        "from reparto import Context, Worker\n"
+        "from reparto._worker import own_calls\n"
+        "own_calls._DEADLOCK_AFTER = 0.1\n"
+        "worker = Worker()\n"
+        "@worker.task('thumb')\n"
+        "def thumb(): pass\n"
+        "@worker.task('album')\n"
+        "def album(ctx: Context): ctx.sync_client.submit('thumb')\n"
+    )
+    for _ in range(2):
+        await client.enqueue("album")
+    start("-m", "reparto", "waiting:worker", "--processes=2")
+    await until(lambda: "all 2 slots have waited" in (tmp_path / "log").read_text())
+
+
 async def test_death_fails_only_its_own_attempt(serve, balancer, client, tmp_path):
     serve("--processes=2", "--max-memory=150MiB")
     innocent = await client.enqueue("hold", "innocent")

@@ -9,7 +9,7 @@ from collections.abc import Iterable, Iterator
 from types import FunctionType
 from typing import TYPE_CHECKING, Any, TypeVar, overload
 
-from .. import _codecs, _json_string, _keywords
+from .. import _call_waits, _codecs, _json_string, _keywords
 from .._errors import BatchRefused
 from .._function import (
     DECLARED,
@@ -152,18 +152,22 @@ class _Calls(_Results, _Queries, _LimitCalls, _Streaming):
         individual = options and not _options.SHARED.issuperset(options)
         special = individual or self._tracing or self._stand_in or decode is io.BytesIO
         if special or not isinstance(content, bytes) or len(content) > INLINE:
-            with self._span("submit", function, options):
+            with self._span("submit", function, options), _call_waits.during(function):
                 return await self._transport().submit(function, content, returns, options)
         connection = self._connect()
         # The usual case of Connection.submit, without the cost of the others.
         fields, timeout = _options.shared_fields(function, **options)
         call = Call(asyncio.Future(loop=connection.loop), fields, content, timeout)
         connection.submitter.submit(call)
+        end_wait = _call_waits.begin(function)
         try:
             result = await call.result
         except asyncio.CancelledError:
             connection.submitter.cancel(call)
             raise
+        finally:
+            if end_wait:
+                end_wait()
         if type(result) is _json_string.JsonString:
             return _codecs.decode_result(returns, result)
         return decode(result) if decode else result
@@ -302,7 +306,7 @@ class _Calls(_Results, _Queries, _LimitCalls, _Streaming):
         returns = result_type(returns, target.returns)  # an unfit type fails before the task runs
         target.complete(options)
         self._prepare(target.name, options)
-        with self._span("enqueue", target.name, options):
+        with self._span("enqueue", target.name, options), _call_waits.during(target.name):
             task = _options.enqueue_task(target.name, options)
             _mistakes.check_pipe(target, task)
             return await self._transport().run(task, target.encode_for(task, payload), returns)

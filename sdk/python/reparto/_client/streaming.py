@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import functools
+from collections.abc import Awaitable
 from typing import TYPE_CHECKING, Any, TypeVar, overload
 
-from .. import _codecs, _keywords
+from .. import _call_waits, _codecs, _keywords
 from .._errors import Code, NoVerdict
 from .._function import (
     DECLARED,
@@ -115,8 +116,13 @@ class _Streaming(_Base):
             self._prepare(target.name, options)
             if mark := target.mark(payload, content):
                 options["metadata"] = {**(options.get("metadata") or {}), **mark}
-            with self._span("submit", target.name, options):
-                return await self._transport().stream_call(target.name, content, options, deliver)
+            with self._span("submit", target.name, options), _call_waits.during(target.name) as end:
+
+                def take(pieces: list[bytes]) -> Awaitable[None]:
+                    end()  # the task has a slot
+                    return deliver(pieces)
+
+                return await self._transport().stream_call(target.name, content, options, take)
 
         return Stream(Reading(call, self._readings), decode)
 

@@ -12,6 +12,7 @@ from typing import Any
 
 import grpc
 
+from .. import _call_waits
 from .._time import milliseconds
 from .._transport import forks as _forks
 from .._transport.method_metadata import HEADER, Metadata, encode, is_ordinary
@@ -131,6 +132,8 @@ class UnaryMethod:
                 "make this call on a channel of grpc.aio"
             )
         call = self._begin(request, timeout, tuple(metadata or ()), wait_for_ready)
+        if end_wait := _call_waits.begin(self._name):
+            call.add_done_callback(lambda _: end_wait())
         return call
 
     def _begin(

@@ -21,6 +21,7 @@ from .._threads import OwnThread, post, resolve
 from .._transport import green as _green
 from .._worker import loading as _loading
 from .._worker import source as _source
+from .._worker.context import Context
 from .._worker.pool import Pool
 from .._worker.stack import stack_of
 from .._worker.worker import Worker
@@ -124,6 +125,7 @@ class _Child:
         self._outputs = RelayedOutputs(pipe, self._loop)
         self._pool = Pool(settings, worker._handlers, self._outputs, main_thread)
         self._pool.answers.attach(self._answer, pb.Ack())
+        self._pool.own_calls.record = self._relay_call
         self._exiting: asyncio.Future[None] = self._loop.create_future()
 
     async def run(self) -> None:
@@ -174,6 +176,9 @@ class _Child:
         if ctx := self._pool.running(token):
             self._outputs.report_step(ctx)
             self._loop.call_later(_STEP_PERIOD, self._watch_steps, token)
+
+    def _relay_call(self, ctx: Context, number: int, function: str) -> None:
+        self._pipe.send("call", ctx._assignment.token, (number, function))
 
     def _answer(self, frame: bytes) -> None:
         self._outputs.end()

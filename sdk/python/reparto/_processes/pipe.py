@@ -2,8 +2,9 @@
 
 To the child: the setup, which is a dict; then `task`, `taken` for each `emit`, `saved` for each
 `save`, `cancel`, `stopping` and `exit`.
-To the parent: `ready` or `unfit`; then `emit`, `item`, `log`, `progress`, `save`, `answer`, and
-`record`. An empty `save` asks whether a step may begin.
+To the parent: `ready` or `unfit`; then `emit`, `item`, `log`, `progress`, `save`, `call`, `answer`,
+and `record`. An empty `save` asks whether a step may begin. `call` is the beginning or the end of a
+handler's wait for a function of its own worker.
 
 `taken` says how much room the task's output has left. Data that fits into that room is an `item`,
 which has no reply.

@@ -17,6 +17,7 @@ from typing import Any
 from .._errors import ProcessDied
 from .._steps.saves import answered
 from .._threads import post, resolve
+from .._worker import own_calls as _own_calls
 from .._worker.answers import Answers
 from .._worker.context import Context
 from .._worker.executor import inputs_prefix
@@ -189,6 +190,8 @@ class Process:
             outputs.log(ctx, content.decode())
         elif kind == "step":
             ctx._relayed_step = pb.RunningStep.FromString(content) if content else None
+        elif kind == "call":
+            _own_calls.record(ctx, *content)
         elif kind == "save":
             save = pb.WorkRequest.FromString(content).saves[0]
             address = pb.Saved(token=save.token, number=save.number)  # the sink has its own numbers

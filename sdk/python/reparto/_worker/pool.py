@@ -9,7 +9,7 @@ import time
 from collections import OrderedDict
 from typing import ClassVar, Iterable, Iterator, Mapping, Sequence
 
-from .. import _unfit
+from .. import _call_waits, _unfit
 from .._errors import ProcessDied
 from .._processes.pool import Processes
 from .._raised import is_a
@@ -32,6 +32,7 @@ from .handover import Handover
 from .hooks import Hooks
 from .isolation import reuse_check
 from .output import Outputs
+from .own_calls import OwnCalls
 from .programs import Stopping
 from .settings import Settings
 from .stops import StopReports
@@ -71,6 +72,8 @@ class Pool:
         # Each handler begins with a copy of these, not with those of the handler before it.
         self._variables = contextvars.copy_context()
         self._variables.run(current_executor.set, self._executor)
+        self.own_calls = OwnCalls(handlers, settings.slots)
+        self._variables.run(_call_waits.observer.set, self.own_calls.begin)
         self._waiting: OrderedDict[int, Context] = OrderedDict()
         self._running: dict[int, Context] = {}  # those with a slot
         self._batch: list[Context] = []  # those of them that begin in the next turn of the loop
@@ -180,6 +183,10 @@ class Pool:
                 *(ctx.task_id, ctx.function, now - self._cancelled[ctx], ctx._reason),
                 *(len(self._outliving), self._settings.slots),
             )
+
+    def log_deadlock(self) -> None:
+        """Log it if all slots wait for this worker itself."""
+        self.own_calls.check(self._running.values())
 
     def _catch_exit(self, ctx: Context, error: BaseException) -> bool:
         """Fail a task because code that its handler started has exited; see _exits.Catcher."""

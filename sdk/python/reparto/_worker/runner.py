@@ -297,6 +297,7 @@ class Runner:
         self._watchdog.feed()
         self._pool.cancel_overdue()
         self._pool.log_outliving()
+        self._pool.log_deadlock()
         self._pool.outputs.tick()
         if self._session:
             self._session.tick(_TICK)

@@ -2,6 +2,7 @@
 
 import { pause } from "../abort.js";
 import type { Blobs } from "../blobs.js";
+import { waitingFor } from "../call-waits.js";
 import { quote, string } from "../check.js";
 import { Content, type Data, type Returning, type TypedFunction } from "../content.js";
 import { NoVerdict } from "../errors.js";
@@ -147,7 +148,7 @@ export class Client {
     input: NoInfer<In>,
     options: SubmitOptions = {},
   ): Promise<Result<Out>> {
-    const result = this.#submit(fn, input, options);
+    const result = waitingFor(typeof fn === "string" ? fn : fn?.name, () => this.#submit(fn, input, options));
     return typeof fn === "object" && schemaOf(fn?.output) ? result.then(Content.validate) : result;
   }
 
@@ -284,10 +285,8 @@ export class Client {
    */
   async wait<Out = unknown>(id: string, options: TypedWait<Out> = {}): Promise<Result<Out>> {
     checkNames.wait(options, this.#logger);
-    const task = await this.#waiter.wait(
-      { taskId: string("id", id), waitMs: waitOf(options) },
-      options.signal,
-    );
+    const awaited = { taskId: string("id", id), waitMs: waitOf(options) };
+    const task = await waitingFor(options.function?.name, () => this.#waiter.wait(awaited, options.signal));
     return this.#contents.resultOf(task, options.signal, parserOf(options.function));
   }
 
@@ -310,7 +309,8 @@ export class Client {
     const { signal } = options;
     const waitMs = waitOf(options);
     const waits = {
-      finished: (taskId: string, signal: AbortSignal) => this.#waiter.wait({ taskId, waitMs }, signal),
+      finished: (taskId: string, signal: AbortSignal) =>
+        waitingFor(options.function?.name, () => this.#waiter.wait({ taskId, waitMs }, signal)),
       resultOf: (task: Task) => this.#contents.resultOf(task, signal, parserOf(options.function)),
       check: () => this.#caller.throwIfEnded(signal),
     };
@@ -334,7 +334,8 @@ export class Client {
     const finished = await this.#sending([{ task }], async () => {
       await this.#enqueuer.storing.before(task, options.signal);
       await this.#contents.attach(task, payload, options.signal);
-      return this.#waiter.wait({ taskId: task.taskId, task, waitMs }, options.signal);
+      const awaited = { taskId: task.taskId, task, waitMs };
+      return waitingFor(task.function, () => this.#waiter.wait(awaited, options.signal));
     });
     return this.#contents.resultOf(finished, options.signal, parserOf(fn));
   }

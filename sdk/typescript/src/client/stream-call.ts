@@ -3,6 +3,7 @@
 import { durationFromMs } from "@bufbuild/protobuf/wkt";
 import { Code } from "@connectrpc/connect";
 import { abortable, Scope } from "../abort.js";
+import { callWaits } from "../call-waits.js";
 import { Content, type Returning } from "../content.js";
 import { fromCall, isBreak, NoVerdict, TaskFailed, TaskFateUnknown } from "../errors.js";
 import { flag } from "../flag.js";
@@ -66,6 +67,8 @@ function requestOf(fn: string | Returning<unknown>, input: unknown, options: Sub
 class StreamCall {
   /** How many pieces were delivered. */
   #pieces = 0;
+  /** Set while a handler's worker counts this call as one that may wait for a slot. */
+  #endWait?: () => void;
 
   constructor(
     private readonly caller: Caller,
@@ -77,6 +80,20 @@ class StreamCall {
 
   /** Submits the task until it has an outcome, or must not be submitted again. */
   async run(policy: Policy): Promise<SubmitResponse> {
+    this.#endWait = callWaits.begin(this.request.function);
+    try {
+      return await this.#repeat(policy);
+    } finally {
+      this.#stopWaiting();
+    }
+  }
+
+  #stopWaiting(): void {
+    this.#endWait?.();
+    this.#endWait = undefined;
+  }
+
+  async #repeat(policy: Policy): Promise<SubmitResponse> {
     const { caller } = this;
     const outcome = await caller.repeat(policy, async () => {
       if (!caller.release.passed) await caller.requireRelease(policy);
@@ -118,7 +135,10 @@ class StreamCall {
           content.case === "data" ? content.value : new Uint8Array(),
         );
         this.#pieces += pieces.length;
-        if (pieces.length > 0) await abortable(this.deliver(pieces), scope.signal);
+        if (pieces.length > 0) {
+          this.#stopWaiting(); // the task has a slot
+          await abortable(this.deliver(pieces), scope.signal);
+        }
         if (!next.value.outcome) continue;
         // Without its end, a proxy logs a cancelled call, and HTTP/1 loses its connection.
         await this.#within(GRACE_MS, responses.next(), scope).catch(() => {});

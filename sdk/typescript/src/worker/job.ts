@@ -148,6 +148,8 @@ export interface Host {
   contact?(job: Job): Promise<void> | undefined;
   /** The handler has emitted data, but its task takes no output. */
   onDroppedData?(job: Job): void;
+  /** The handler has begun (1) or ended (-1) a wait for a function of its own worker. */
+  onOwnCall?(job: Job, called: string, change: 1 | -1): void;
   /** As `RunHost.onStep`. */
   onStep?(job: Job, step: CurrentStep | undefined): void;
   /** Returns what a fake changes about the run of a job. */

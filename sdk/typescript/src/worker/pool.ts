@@ -20,6 +20,7 @@ import { failureOf, tooLarge } from "./failure.js";
 import { Cancelled } from "./handler.js";
 import { Job, type Host, type Outcome } from "./job.js";
 import { JobOutput, warnOfDroppedData } from "./output.js";
+import { OwnCalls } from "./own-calls.js";
 import { refused } from "./steps/errors.js";
 import { sizeOfReports } from "./steps/failed-steps.js";
 import { MAX_NAMES } from "./steps/names.js";
@@ -53,6 +54,7 @@ export class Pool implements Host {
   readonly #onHold = new Map<Job, () => void>();
   /** The calls of `cancelAndWait`. */
   readonly #watchers = new Map<Job, (() => void)[]>();
+  readonly #ownCalls: OwnCalls;
   readonly #run: (job: Job) => void;
   readonly #jobs = new Table<bigint, Job>();
   /** The jobs that may have output or progress to send. */
@@ -74,6 +76,7 @@ export class Pool implements Host {
     run: (job: Job) => void,
   ) {
     this.#run = run;
+    this.#ownCalls = new OwnCalls(size);
   }
 
   /** The number of jobs, including those whose answers are not acknowledged. */
@@ -196,6 +199,7 @@ export class Pool implements Host {
     job.finish(outcome);
     this.saves.forget(job);
     this.#runningSteps.forget(job);
+    this.#ownCalls.forget(job);
     this.#watchers.get(job)?.forEach((resolve) => resolve());
     this.#watchers.delete(job);
     this.#unfinished--;
@@ -204,6 +208,10 @@ export class Pool implements Host {
     if (!ran) return;
     this.#running--;
     this.start();
+  }
+
+  onOwnCall(job: Job, called: string, change: 1 | -1): void {
+    this.#ownCalls.count(job, called, change);
   }
 
   onDroppedData(job: Job): void {

@@ -11,6 +11,8 @@ export type StrayKind = "unhandled rejection" | "uncaught exception" | "exit";
 /** Stands for a handler, in all code that it has started. */
 export interface Owner {
   readonly logger: Logger;
+  /** As `callWaits.begin`. */
+  beginCall(name: string): (() => void) | undefined;
   /** Receives what the handler has let escape. It must not throw. */
   onStray(kind: StrayKind, error: unknown): void;
 }

@@ -53,6 +53,7 @@ export type Event =
   /** The handler has emitted data, but its task takes no output. */
   | { kind: "dropped" }
   | { kind: "step"; step?: CurrentStep }
+  | { kind: "ownCall"; called: string; change: 1 | -1 }
   | { kind: "log"; line: string }
   | { kind: "progress"; percent: number; message: string }
   | { kind: "save"; id: number; request: SaveRequest }

@@ -112,6 +112,11 @@ class Parent implements Host, Sink {
     if (!job.answer) writeEvent({ kind: "step", step });
   }
 
+  // Only the parent sees all slots.
+  onOwnCall(job: Job, called: string, change: 1 | -1): void {
+    if (!job.answer) writeEvent({ kind: "ownCall", called, change });
+  }
+
   // The parent warns, once for all processes.
   onDroppedData({ answer, assigned }: Job): void {
     if (answer || this.#dropping.has(assigned.function)) return;

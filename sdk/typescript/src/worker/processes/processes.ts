@@ -179,6 +179,8 @@ export class Processes {
         return host.onDroppedData?.(job);
       case "step":
         return host.onStep?.(job, event.step);
+      case "ownCall":
+        return host.onOwnCall?.(job, event.called, event.change);
       case "log":
         return host.sinkOf(job).log(event.line);
       case "progress":

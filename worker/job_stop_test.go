@@ -54,10 +54,12 @@ func eachStop(t *testing.T, work stoppable, want string) {
 func TestResult_StopVoidsIt_LogsTheOperation(t *testing.T) {
 	echo := typed.Define[int, int]("echo")
 	for want, operation := range map[string]func(context.Context) error{
-		"worker.Step":           func(ctx context.Context) error { return save(ctx, "row", 1) },
-		"worker.Emit":           func(ctx context.Context) error { return worker.Emit(ctx, []byte("row")) },
-		"client.Client.Get":     func(ctx context.Context) error { return errorOf(client.FromContext(ctx).Get(ctx, "run")) },
-		"typed.Function.Submit": func(ctx context.Context) error { return errorOf(echo.Submit(ctx, client.FromContext(ctx), 1)) },
+		"worker.Step":       func(ctx context.Context) error { return save(ctx, "row", 1) },
+		"worker.Emit":       func(ctx context.Context) error { return worker.Emit(ctx, []byte("row")) },
+		"client.Client.Get": func(ctx context.Context) error { return errorOf(client.FromContext(ctx).Get(ctx, "run")) },
+		"typed.Function.Submit": func(ctx context.Context) error {
+			return errorOf(echo.Submit(ctx, client.FromContext(ctx), 1))
+		},
 		"client.Client.SubmitFunc": func(ctx context.Context) error {
 			ended := make(chan error)
 			client.FromContext(ctx).SubmitFunc(ctx, client.Task{Function: "echo"}, func(_ client.Outcome, err error) {

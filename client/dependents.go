@@ -21,8 +21,6 @@ type RetryOptions struct {
 	// Repeat selects failed steps and children that run again, although the handler has dealt with their errors.
 	// With nil, those that are FailedStep.Kept give it the same errors again.
 	Repeat *Repeat
-	// KeepFailures has no effect: the failures that the handler has dealt with before From always stay.
-	KeepFailures bool
 	// DryRun changes nothing. The call returns the task as it is with TaskInfo.Plan, or the refusal of the retry.
 	DryRun bool
 }

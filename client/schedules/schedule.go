@@ -41,8 +41,6 @@ type Schedule struct {
 	// Resume makes Put end a pause, unless Paused is set. Otherwise a paused schedule stays so, with its note, and
 	// a deploy does not undo what an operator did. It is never set in Info.
 	Resume bool `json:"resume,omitzero"`
-	// KeepPaused has no effect, since that is the default.
-	KeepPaused bool `json:"keep_paused,omitzero"`
 	// Note is for people; at most 1024 bytes.
 	Note string `json:"note"`
 	// PauseAfterFailures pauses the schedule when this many tasks in a row have failed or

@@ -188,5 +188,5 @@ func (u *randomUser) anyRepair(t *pb.Task) *pb.RepairTaskRequest {
 		retry.DropSignal = true
 	}
 	u.t.Log(retry)
-	return &pb.RepairTaskRequest{Retry: retry, KeepFailures: oneOf(u, true, false)}
+	return &pb.RepairTaskRequest{Retry: retry}
 }

@@ -71,7 +71,7 @@ func (r *repairer) finishRun() {
 			r.follow("run --from "+run.GetFailure().GetStep(), nil)
 		case round < 3 && len(run.GetSteps()) > 0 && r.shop.dice.IntN(2) == 0:
 			from := run.GetSteps()[r.shop.dice.IntN(len(run.GetSteps()))].GetName()
-			r.follow("run --from "+from+[]string{"", " --keep-failures"}[r.shop.dice.IntN(2)], nil) // it has no effect
+			r.follow("run --from "+from, nil)
 		default:
 			r.follow("run", nil)
 		}
@@ -152,7 +152,6 @@ func (r *ownedRun) repair(caller, arguments string) (*pb.RetryTaskResponse, erro
 	flags.StringVar(&req.Retry.FromName, "from", "", "")
 	flags.StringArrayVar(&req.Retry.RepeatSteps, "repeat", nil, "")
 	flags.BoolVar(&req.Retry.IncludeDependents, "dependents", false, "")
-	flags.BoolVar(&req.KeepFailures, "keep-failures", false, "")
 	flags.BoolVar(&req.DryRun, "dry-run", false, "")
 	if err := flags.Parse(strings.Fields(arguments)); err != nil {
 		r.t.Fatal(err)

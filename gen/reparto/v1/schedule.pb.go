@@ -560,6 +560,9 @@ type isSchedule_OptionalRunsLeft interface {
 type Schedule_RunsLeft struct {
 	// How many more ticks may enqueue a task. Skipped ticks, triggers and backfills do not
 	// count. Absent: no limit.
+	//
+	// A put that repeats the times and the limit of an earlier put does not raise the count, so a program
+	// may put its schedules at each start. To renew the count, put with `if_version`.
 	RunsLeft int64 `protobuf:"varint,17,opt,name=runs_left,json=runsLeft,proto3,oneof"`
 }
 
@@ -678,10 +681,8 @@ type PutScheduleRequest struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Schedule *Schedule              `protobuf:"bytes,1,opt,name=schedule,proto3" json:"schedule,omitempty"`
 	// The call fails with ABORTED · SCHEDULE_CHANGED unless the schedule has this version.
-	// -1: unless it is new. 0: no condition.
+	// -1: unless it is new. 0: no condition. With a condition, the call always sets `runs_left`.
 	IfVersion int64 `protobuf:"varint,2,opt,name=if_version,json=ifVersion,proto3" json:"if_version,omitempty"`
-	// Has no effect: a paused schedule stays so unless `resume` is set.
-	KeepPaused bool `protobuf:"varint,3,opt,name=keep_paused,json=keepPaused,proto3" json:"keep_paused,omitempty"`
 	// Also end a pause, unless `schedule.paused` is set. Otherwise a paused schedule stays so, with the note of its
 	// pause, so that a deploy does not undo what an operator did.
 	Resume        bool `protobuf:"varint,4,opt,name=resume,proto3" json:"resume,omitempty"`
@@ -731,13 +732,6 @@ func (x *PutScheduleRequest) GetIfVersion() int64 {
 		return x.IfVersion
 	}
 	return 0
-}
-
-func (x *PutScheduleRequest) GetKeepPaused() bool {
-	if x != nil {
-		return x.KeepPaused
-	}
-	return false
 }
 
 func (x *PutScheduleRequest) GetResume() bool {
@@ -1640,14 +1634,12 @@ const file_reparto_v1_schedule_proto_rawDesc = "" +
 	"task_state\x18\x05 \x01(\x0e2\x15.reparto.v1.TaskStateR\ttaskState\x12=\n" +
 	"\fenqueue_time\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\venqueueTime\x12\x18\n" +
 	"\askipped\x18\a \x01(\x03R\askipped\x12\x18\n" +
-	"\amessage\x18\b \x01(\tR\amessage\"\x9e\x01\n" +
+	"\amessage\x18\b \x01(\tR\amessage\"\x90\x01\n" +
 	"\x12PutScheduleRequest\x120\n" +
 	"\bschedule\x18\x01 \x01(\v2\x14.reparto.v1.ScheduleR\bschedule\x12\x1d\n" +
 	"\n" +
-	"if_version\x18\x02 \x01(\x03R\tifVersion\x12\x1f\n" +
-	"\vkeep_paused\x18\x03 \x01(\bR\n" +
-	"keepPaused\x12\x16\n" +
-	"\x06resume\x18\x04 \x01(\bR\x06resume\"G\n" +
+	"if_version\x18\x02 \x01(\x03R\tifVersion\x12\x16\n" +
+	"\x06resume\x18\x04 \x01(\bR\x06resumeJ\x04\b\x03\x10\x04R\vkeep_paused\"G\n" +
 	"\x13PutScheduleResponse\x120\n" +
 	"\bschedule\x18\x01 \x01(\v2\x14.reparto.v1.ScheduleR\bschedule\"5\n" +
 	"\x12GetScheduleRequest\x12\x1f\n" +

@@ -1742,6 +1742,10 @@ type EnqueueTask struct {
 	Retention *durationpb.Duration `protobuf:"bytes,14,opt,name=retention,proto3" json:"retention,omitempty"`
 	// Replaces `retention` if the task ends FAILED or EXPIRED. 0 or absent: the longer of
 	// `retention` and the balancer's --failed-retention; 7 days if no retention is set anywhere.
+	//
+	// An SDK that fills in its own default also sets the metadata entry `reparto-default-failed-retention`
+	// to that time, in whole seconds. While the two are equal, a longer --failed-retention applies
+	// instead. The balancer removes the entry, so it is no part of the task's content.
 	FailedRetention *durationpb.Duration `protobuf:"bytes,17,opt,name=failed_retention,json=failedRetention,proto3" json:"failed_retention,omitempty"`
 	// Set this if the client has just made `task_id` and never sent it before: it saves the
 	// balancer a search for an existing task. It has an effect only for a UUIDv7 whose time
@@ -4989,9 +4993,7 @@ type RepairTaskRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Retry *RetryTaskRequest      `protobuf:"bytes,1,opt,name=retry,proto3" json:"retry,omitempty"`
 	// Change nothing. The response has the plan and the task as it is, or the call is refused as the retry would be.
-	DryRun bool `protobuf:"varint,2,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
-	// Has no effect: each retry keeps the handled failures before `from_name`.
-	KeepFailures  bool `protobuf:"varint,3,opt,name=keep_failures,json=keepFailures,proto3" json:"keep_failures,omitempty"`
+	DryRun        bool `protobuf:"varint,2,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5036,13 +5038,6 @@ func (x *RepairTaskRequest) GetRetry() *RetryTaskRequest {
 func (x *RepairTaskRequest) GetDryRun() bool {
 	if x != nil {
 		return x.DryRun
-	}
-	return false
-}
-
-func (x *RepairTaskRequest) GetKeepFailures() bool {
-	if x != nil {
-		return x.KeepFailures
 	}
 	return false
 }
@@ -7750,11 +7745,10 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\bnew_keys\x18\x04 \x03(\tR\anewKeys\x12#\n" +
 	"\rkept_children\x18\x05 \x03(\tR\fkeptChildren\x12+\n" +
 	"\x11retried_ancestors\x18\x06 \x03(\tR\x10retriedAncestors\x12)\n" +
-	"\x04plan\x18\a \x01(\v2\x15.reparto.v1.RetryPlanR\x04plan\"\x85\x01\n" +
+	"\x04plan\x18\a \x01(\v2\x15.reparto.v1.RetryPlanR\x04plan\"u\n" +
 	"\x11RepairTaskRequest\x122\n" +
 	"\x05retry\x18\x01 \x01(\v2\x1c.reparto.v1.RetryTaskRequestR\x05retry\x12\x17\n" +
-	"\adry_run\x18\x02 \x01(\bR\x06dryRun\x12#\n" +
-	"\rkeep_failures\x18\x03 \x01(\bR\fkeepFailures\"I\n" +
+	"\adry_run\x18\x02 \x01(\bR\x06dryRunJ\x04\b\x03\x10\x04R\rkeep_failures\"I\n" +
 	"\x12RepairTaskResponse\x123\n" +
 	"\x05retry\x18\x01 \x01(\v2\x1d.reparto.v1.RetryTaskResponseR\x05retry\"\xab\x03\n" +
 	"\tRetryPlan\x12\x1a\n" +

@@ -234,7 +234,6 @@ paths:
       description: The answer has `plan`, which says what the retry repeats. The other parameters are those of /retry.
       parameters:
         - {name: dry_run, in: query, schema: {type: boolean}, description: "Only return the plan."}
-        - {name: keep_failures, in: query, schema: {type: boolean}, deprecated: true, description: "Has no effect."}
         - {name: include_dependents, in: query, schema: {type: boolean}}
         - {name: from_name, in: query, schema: {type: string}}
         - {name: drop_signal, in: query, schema: {type: boolean}}

@@ -14,7 +14,7 @@ const repairRoute = "POST /v1/tasks/{id}/repair"
 var dryRunParameter = flagParameter("dry_run")
 
 var repairNames = names{
-	query:     slices.Concat(retryNames.query, []string{dryRunParameter.name, "keep_failures"}), // each retry keeps them
+	query:     slices.Concat(retryNames.query, []string{dryRunParameter.name}),
 	misplaced: retryNames.misplaced,
 }
 

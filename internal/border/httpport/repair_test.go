@@ -17,7 +17,7 @@ func TestRepair_Options_ApplyOrAreRefused(t *testing.T) {
 		{"repair?dry_run=", "dry"},
 		{"repair?dry_run=1&dry_run=0", "dry"},
 		{"repair?dry=1", "dry run"},
-		{"repair?dry_run=true&keep_failures=true", `"plan"`},
+		{"repair?dry_run=true&keep_failures=true", "keep_failures"},
 		{"retry?dry_run=true", "/repair"},
 		{"repair?dry_run=1", "CANCELLED"},
 		{"repair?dry_run=false", "QUEUED"},

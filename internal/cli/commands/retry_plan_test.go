@@ -54,7 +54,6 @@ func TestAdvice_CleanUpAndFallback_AsksOneBank(t *testing.T) {
 	})
 	b.want(t, cli.OK, `t is still FAILED.*keeps the failures of: first\n.*`, "retry", "t", "--from=second", "--dry-run")
 	b.want(t, cli.OK, `.*"repeated": ?\[\s*"reserve".*`, "retry", "t", "--from=reserve", "--dry-run", "--output=json")
-	b.want(t, cli.OK, `.*keeps the failures of: first\n.*`, "retry", "t", "--from=second", "--keep-failures", "--dry-run")
 	t.Setenv("REPARTO_DRY_RUN", "yes")
 	b.want(t, cli.OK, `t is still FAILED.*`, "retry", "t", "--from=second")
 	t.Setenv("REPARTO_DRY_RUN", "no")

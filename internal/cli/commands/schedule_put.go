@@ -31,7 +31,6 @@ const schedulePutExamples = `  client schedule put nightly --cron '30 2 * * *' -
 
 func newSchedulePut() *cobra.Command {
 	var s schedules.Schedule
-	var keepPaused bool
 	var task taskFlags
 	var function, payload string
 	var runs, version int64
@@ -51,7 +50,6 @@ func newSchedulePut() *cobra.Command {
 				return cli.Usagef("--payload: %w", err)
 			}
 		}
-		s.Resume = !keepPaused
 		stored, err := c.schedules().PutIf(ctx, s, version)
 		if err != nil {
 			return err
@@ -73,7 +71,7 @@ func newSchedulePut() *cobra.Command {
 	f.IntVar(&s.PauseAfterFailures, "pause-after-failures", 0, "pause when this many tasks in a row have failed or expired (default never)")
 	f.Int64Var(&runs, "runs", 0, "end when this many ticks have enqueued a task (default no limit)")
 	f.BoolVar(&s.Paused, "paused", false, "no ticks until it is resumed")
-	f.BoolVar(&keepPaused, "keep-paused", true, "leave a paused schedule so, with its note; =false resumes it")
+	f.BoolVar(&s.Resume, "resume", false, "also end a pause, unless --paused is given")
 	f.StringVar(&s.Note, "note", "", "a text for people")
 	f.Int64Var(&version, "if-version", 0, "fail unless the schedule has this version; -1: unless it is new")
 	task.addTemplate(f)

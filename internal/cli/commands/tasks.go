@@ -96,8 +96,7 @@ func newRetry() *cobra.Command {
 		"forget the step, sleep, receive or child `NAME`, and all that was saved after it; steps get new keys; "+
 			":end forgets nothing")
 	cmd.Flags().BoolVar(&o.DropSignal, "drop-signal", false, "delete the signal that the receive of --from has taken")
-	cmd.Flags().Bool("keep-failures", false, "has no effect: a retry keeps the failures before --from")
-	withoutVariables(cmd.Flags(), "from", "drop-signal", "keep-failures")
+	withoutVariables(cmd.Flags(), "from", "drop-signal")
 	cli.OneValue(cmd.Flags(), "from")
 	retryAll := func(to *client.Client, ctx context.Context, f client.Filter, all client.BulkOptions) (client.BulkResult, error) {
 		all.Dependents = o.Dependents

@@ -30,7 +30,7 @@ func (f *filler) addRepaired() {
 	w.leave()
 	f.awaitNoWorkers()
 	retry := &pb.RetryTaskRequest{TaskId: run.GetTaskId(), FromName: "fallback"}
-	must(f.tasks().RepairTask(f.as(operator), &pb.RepairTaskRequest{Retry: retry, KeepFailures: true}))(f.t)
+	must(f.tasks().RepairTask(f.as(operator), &pb.RepairTaskRequest{Retry: retry}))(f.t)
 }
 
 // wantAnchors checks that the store has preserved the field task.Anchors of the given workflow runs. addRepaired has

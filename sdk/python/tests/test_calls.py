@@ -476,8 +476,8 @@ async def test_schedule_is_kept_paused_and_triggered(client):
     kept = await schedules.put("s", task, every="300d", runs_left=0)
     assert (kept.paused, kept.note, kept.runs_left) == (True, "incident", 0)
     await schedules.put("other", task, every="300d", paused=True)
-    assert (await schedules.put("other", task, every="300d", keep_paused=True)).paused
-    assert not (await schedules.put("other", task, every="300d", keep_paused=False)).paused
+    assert (await schedules.put("other", task, every="300d")).paused
+    assert not (await schedules.put("other", task, every="300d", resume=True)).paused
     await schedules.delete("other")
     run = await schedules.trigger("s", request_id="once")
     assert (run.cause, run.status) == ("manual", "enqueued")

@@ -184,7 +184,6 @@ describe.each(["balancer", "fake"])("with the %s", (kind) => {
   // The journal has no record of a clean-up, so only the step after it can keep the failure.
   test.each([
     { fromName: "refund" },
-    { fromName: "refund", keepFailures: true },
     { fromName: "release" },
     { fromName: "second" },
   ])("two retries from $fromName keep a failure that clean-ups have followed", async (options) => {

@@ -66,15 +66,15 @@ describe.each(["grpc", "http"] as const)("schedules by %s", (port) => {
     await expect.poll(() => all(c.list({ idPrefix: "s@", state: "succeeded" }))).toHaveLength(4);
   });
 
-  test("a put keeps a pause, unless keepPaused is false", async () => {
+  test("a put keeps a pause, unless it has the option resume", async () => {
     const { schedules } = await start();
     await schedules.put(yearly);
     expect(await schedules.pause("s", { note: "outage" })).toMatchObject({ paused: true, nextTimes: [] });
-    expect(await schedules.put(yearly, { keepPaused: true })).toMatchObject({ paused: true, note: "outage" });
+    expect(await schedules.put(yearly, { resume: false })).toMatchObject({ paused: true, note: "outage" });
     expect((await schedules.resume("s")).nextTimes).toHaveLength(5);
     await schedules.pause("s");
     expect((await schedules.put(yearly)).paused).toBe(true);
-    expect((await schedules.put(yearly, { keepPaused: false })).paused).toBe(false);
+    expect((await schedules.put(yearly, { resume: true })).paused).toBe(false);
   });
 
   test("with fromStart, the intervals begin at the start", async () => {
@@ -92,7 +92,7 @@ describe.each(["grpc", "http"] as const)("schedules by %s", (port) => {
       [{ fromStart: true }, "needs every and startAt"],
       [{ fromStart: true, every: "1h", offset: 0, startAt: new Date() }, "pass one of them"],
       [{ overlap: "queue" }, '"queue-one"'],
-      [{ keepPaused: true }, "second argument"],
+      [{ resume: true }, "second argument"],
       [{ task: undefined }, "pass an object with function"],
       [{ task: { function: "f", delay: 1 } }, "the schedule sets"],
       [{ cron: "61 * * * *" }, "61"],

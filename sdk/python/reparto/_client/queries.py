@@ -159,7 +159,6 @@ class _Queries(_Base):
         repeat: Iterable[str] = (),
         repeat_failed: bool = False,
         drop_signal: bool = False,
-        keep_failures: bool = False,
         dry_run: bool = False,
     ) -> TaskInfo:
         """Queue a failed, cancelled or expired task again, and return its state as `get` does.
@@ -177,7 +176,6 @@ class _Queries(_Base):
             repeat_failed: Like `repeat`, for all such steps, but no child.
             drop_signal: Delete the signal that the receive `from_name` has taken, so that it
                 takes the next one.
-            keep_failures: Has no effect: the handled failures before `from_name` always stay.
             dry_run: Change nothing, and return the task as it is with `TaskInfo.plan`.
 
         Raises:

@@ -67,8 +67,8 @@ class ScheduleOptions(Timing, total=False):
     """The schedule pauses when so many tasks in a row have failed or expired. Default: never."""
     runs_left: int | None
     """How many more ticks may enqueue a task. Default: no limit."""
-    keep_paused: bool
-    """By default a paused schedule stays so, with its note. False resumes it."""
+    resume: bool
+    """Also end a pause, unless `paused` is set. By default a paused schedule stays so."""
     if_version: int | None
     """Fail with SCHEDULE_CHANGED unless the schedule has this version; -1: unless it is new."""
 
@@ -177,13 +177,9 @@ def put_request(id: str, task: AnyStep, options: ScheduleOptions) -> pb.PutSched
         runs_left=options.get("runs_left"),
     )
     schedule.MergeFrom(timing_message(options))
-    keep_paused = options.get("keep_paused")
-    resume = keep_paused is not None and not is_on("keep_paused", keep_paused)
+    resume = is_on("resume", options.get("resume"))
     version = options.get("if_version")
-    # keep_paused has no effect, but is part of the digest that Django stores with a schedule.
-    return pb.PutScheduleRequest(
-        schedule=schedule, if_version=version, resume=resume, keep_paused=not resume
-    )
+    return pb.PutScheduleRequest(schedule=schedule, if_version=version, resume=resume)
 
 
 def overlap_value(overlap: Overlap | None) -> str | None:

@@ -41,7 +41,7 @@ class Schedules:
             task: A function that takes no payload, or a `Step` with payload and options.
             **options: cron, every, offset, from_start, time_zone, start, end, jitter, overlap,
                 catch_up, catch_up_window, paused, note, pause_after_failures, runs_left,
-                keep_paused, if_version; see `ScheduleOptions`.
+                resume, if_version; see `ScheduleOptions`.
         """
         _keywords.check(options, ScheduleOptions.__annotations__)
         request = _schedule_info.put_request(id, task, options)

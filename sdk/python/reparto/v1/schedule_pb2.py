@@ -17,7 +17,7 @@ from reparto.v1 import payload_pb2 as reparto_dot_v1_dot_payload__pb2
 from reparto.v1 import task_pb2 as reparto_dot_v1_dot_task__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x19reparto/v1/schedule.proto\x12\nreparto.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18reparto/v1/payload.proto\x1a\x15reparto/v1/task.proto\"\xab\x06\n\x08Schedule\x12\x13\n\x0bschedule_id\x18\x01 \x01(\t\x12\x0c\n\x04\x63ron\x18\x02 \x03(\t\x12(\n\x05\x65very\x18\x03 \x01(\x0b\x32\x19.google.protobuf.Duration\x12)\n\x06offset\x18\x04 \x01(\x0b\x32\x19.google.protobuf.Duration\x12\x11\n\ttime_zone\x18\x05 \x01(\t\x12.\n\nstart_time\x18\x06 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12,\n\x08\x65nd_time\x18\x07 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12)\n\x06jitter\x18\x08 \x01(\x0b\x32\x19.google.protobuf.Duration\x12%\n\x04task\x18\n \x01(\x0b\x32\x17.reparto.v1.EnqueueTask\x12$\n\x07overlap\x18\x0b \x01(\x0e\x32\x13.reparto.v1.Overlap\x12%\n\x08\x63\x61tch_up\x18\x0c \x01(\x0e\x32\x13.reparto.v1.CatchUp\x12\x32\n\x0f\x63\x61tch_up_window\x18\r \x01(\x0b\x32\x19.google.protobuf.Duration\x12\x0e\n\x06paused\x18\x0e \x01(\x08\x12\x0c\n\x04note\x18\x0f \x01(\t\x12\x1c\n\x14pause_after_failures\x18\x10 \x01(\x05\x12\x13\n\truns_left\x18\x11 \x01(\x03H\x00\x12.\n\nnext_times\x18\x14 \x03(\x0b\x32\x1a.google.protobuf.Timestamp\x12*\n\tlast_runs\x18\x15 \x03(\x0b\x32\x17.reparto.v1.ScheduleRun\x12\x0f\n\x07version\x18\x16 \x01(\x03\x12\r\n\x05owner\x18\x17 \x01(\t\x12\x11\n\tfrom_file\x18\x18 \x01(\x08\x12\x14\n\x0cwaiting_runs\x18\x19 \x01(\x05\x12\x10\n\x08\x66\x61ilures\x18\x1a \x01(\x05\x12\x1a\n\x12paused_by_failures\x18\x1b \x01(\x08\x12\x0f\n\x07problem\x18\x1c \x01(\t\x12\x18\n\x10\x63ontent_withheld\x18\x1d \x01(\x08\x42\x14\n\x12optional_runs_left\"\x9d\x02\n\x0bScheduleRun\x12\x32\n\x0escheduled_time\x18\x01 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12#\n\x05\x63\x61use\x18\x02 \x01(\x0e\x32\x14.reparto.v1.RunCause\x12%\n\x06status\x18\x03 \x01(\x0e\x32\x15.reparto.v1.RunStatus\x12\x0f\n\x07task_id\x18\x04 \x01(\t\x12)\n\ntask_state\x18\x05 \x01(\x0e\x32\x15.reparto.v1.TaskState\x12\x30\n\x0c\x65nqueue_time\x18\x06 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12\x0f\n\x07skipped\x18\x07 \x01(\x03\x12\x0f\n\x07message\x18\x08 \x01(\t\"u\n\x12PutScheduleRequest\x12&\n\x08schedule\x18\x01 \x01(\x0b\x32\x14.reparto.v1.Schedule\x12\x12\n\nif_version\x18\x02 \x01(\x03\x12\x13\n\x0bkeep_paused\x18\x03 \x01(\x08\x12\x0e\n\x06resume\x18\x04 \x01(\x08\"=\n\x13PutScheduleResponse\x12&\n\x08schedule\x18\x01 \x01(\x0b\x32\x14.reparto.v1.Schedule\")\n\x12GetScheduleRequest\x12\x13\n\x0bschedule_id\x18\x01 \x01(\t\"=\n\x13GetScheduleResponse\x12&\n\x08schedule\x18\x01 \x01(\x0b\x32\x14.reparto.v1.Schedule\"=\n\x14ListSchedulesRequest\x12\x11\n\tpage_size\x18\x01 \x01(\x05\x12\x12\n\npage_token\x18\x02 \x01(\t\"Y\n\x15ListSchedulesResponse\x12\'\n\tschedules\x18\x01 \x03(\x0b\x32\x14.reparto.v1.Schedule\x12\x17\n\x0fnext_page_token\x18\x02 \x01(\t\",\n\x15\x44\x65leteScheduleRequest\x12\x13\n\x0bschedule_id\x18\x01 \x01(\t\"\x18\n\x16\x44\x65leteScheduleResponse\"9\n\x14PauseScheduleRequest\x12\x13\n\x0bschedule_id\x18\x01 \x01(\t\x12\x0c\n\x04note\x18\x02 \x01(\t\"?\n\x15PauseScheduleResponse\x12&\n\x08schedule\x18\x01 \x01(\x0b\x32\x14.reparto.v1.Schedule\":\n\x15ResumeScheduleRequest\x12\x13\n\x0bschedule_id\x18\x01 \x01(\t\x12\x0c\n\x04note\x18\x02 \x01(\t\"@\n\x16ResumeScheduleResponse\x12&\n\x08schedule\x18\x01 \x01(\x0b\x32\x14.reparto.v1.Schedule\"g\n\x16TriggerScheduleRequest\x12\x13\n\x0bschedule_id\x18\x01 \x01(\t\x12$\n\x07overlap\x18\x02 \x01(\x0e\x32\x13.reparto.v1.Overlap\x12\x12\n\nrequest_id\x18\x03 \x01(\t\"?\n\x17TriggerScheduleResponse\x12$\n\x03run\x18\x01 \x01(\x0b\x32\x17.reparto.v1.ScheduleRun\"\xb0\x01\n\x17\x42\x61\x63kfillScheduleRequest\x12\x13\n\x0bschedule_id\x18\x01 \x01(\t\x12-\n\tfrom_time\x18\x02 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12+\n\x07to_time\x18\x03 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12$\n\x07overlap\x18\x04 \x01(\x0e\x32\x13.reparto.v1.Overlap\"(\n\x18\x42\x61\x63kfillScheduleResponse\x12\x0c\n\x04runs\x18\x01 \x01(\x05\"~\n\x16PreviewScheduleRequest\x12&\n\x08schedule\x18\x01 \x01(\x0b\x32\x14.reparto.v1.Schedule\x12-\n\tfrom_time\x18\x02 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12\r\n\x05\x63ount\x18\x03 \x01(\x05\"D\n\x17PreviewScheduleResponse\x12)\n\x05times\x18\x01 \x03(\x0b\x32\x1a.google.protobuf.Timestamp*z\n\x07Overlap\x12\x17\n\x13OVERLAP_UNSPECIFIED\x10\x00\x12\x10\n\x0cOVERLAP_SKIP\x10\x01\x12\x15\n\x11OVERLAP_QUEUE_ONE\x10\x02\x12\x1a\n\x16OVERLAP_CANCEL_RUNNING\x10\x03\x12\x11\n\rOVERLAP_ALLOW\x10\x04*[\n\x07\x43\x61tchUp\x12\x18\n\x14\x43\x41TCH_UP_UNSPECIFIED\x10\x00\x12\x11\n\rCATCH_UP_LAST\x10\x01\x12\x11\n\rCATCH_UP_NONE\x10\x02\x12\x10\n\x0c\x43\x41TCH_UP_ALL\x10\x03*g\n\x08RunCause\x12\x19\n\x15RUN_CAUSE_UNSPECIFIED\x10\x00\x12\x12\n\x0eRUN_CAUSE_TICK\x10\x01\x12\x16\n\x12RUN_CAUSE_BACKFILL\x10\x02\x12\x14\n\x10RUN_CAUSE_MANUAL\x10\x03*\xf4\x01\n\tRunStatus\x12\x1a\n\x16RUN_STATUS_UNSPECIFIED\x10\x00\x12\x17\n\x13RUN_STATUS_ENQUEUED\x10\x01\x12\x16\n\x12RUN_STATUS_WAITING\x10\x02\x12\x1e\n\x1aRUN_STATUS_SKIPPED_OVERLAP\x10\x03\x12\x1b\n\x17RUN_STATUS_SKIPPED_LATE\x10\x04\x12\x1d\n\x19RUN_STATUS_SKIPPED_EXISTS\x10\x05\x12\x1e\n\x1aRUN_STATUS_SKIPPED_REFUSED\x10\x06\x12\x1e\n\x1aRUN_STATUS_SKIPPED_STOPPED\x10\x07\x32\xbf\x07\n\x0fScheduleService\x12\\\n\x0bPutSchedule\x12\x1e.reparto.v1.PutScheduleRequest\x1a\x1f.reparto.v1.PutScheduleResponse\"\x0c\xea\xf1(\x08schedule\x12\x65\n\x0bGetSchedule\x12\x1e.reparto.v1.GetScheduleRequest\x1a\x1f.reparto.v1.GetScheduleResponse\"\x15\x90\x02\x01\xea\xf1(\x0eread_schedules\x12k\n\rListSchedules\x12 .reparto.v1.ListSchedulesRequest\x1a!.reparto.v1.ListSchedulesResponse\"\x15\x90\x02\x01\xea\xf1(\x0eread_schedules\x12\x65\n\x0e\x44\x65leteSchedule\x12!.reparto.v1.DeleteScheduleRequest\x1a\".reparto.v1.DeleteScheduleResponse\"\x0c\xea\xf1(\x08schedule\x12\x62\n\rPauseSchedule\x12 .reparto.v1.PauseScheduleRequest\x1a!.reparto.v1.PauseScheduleResponse\"\x0c\xea\xf1(\x08schedule\x12\x65\n\x0eResumeSchedule\x12!.reparto.v1.ResumeScheduleRequest\x1a\".reparto.v1.ResumeScheduleResponse\"\x0c\xea\xf1(\x08schedule\x12h\n\x0fTriggerSchedule\x12\".reparto.v1.TriggerScheduleRequest\x1a#.reparto.v1.TriggerScheduleResponse\"\x0c\xea\xf1(\x08schedule\x12k\n\x10\x42\x61\x63kfillSchedule\x12#.reparto.v1.BackfillScheduleRequest\x1a$.reparto.v1.BackfillScheduleResponse\"\x0c\xea\xf1(\x08schedule\x12q\n\x0fPreviewSchedule\x12\".reparto.v1.PreviewScheduleRequest\x1a#.reparto.v1.PreviewScheduleResponse\"\x15\x90\x02\x01\xea\xf1(\x0eread_schedulesB\"Z reparto/gen/reparto/v1;repartov1b\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x19reparto/v1/schedule.proto\x12\nreparto.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18reparto/v1/payload.proto\x1a\x15reparto/v1/task.proto\"\xab\x06\n\x08Schedule\x12\x13\n\x0bschedule_id\x18\x01 \x01(\t\x12\x0c\n\x04\x63ron\x18\x02 \x03(\t\x12(\n\x05\x65very\x18\x03 \x01(\x0b\x32\x19.google.protobuf.Duration\x12)\n\x06offset\x18\x04 \x01(\x0b\x32\x19.google.protobuf.Duration\x12\x11\n\ttime_zone\x18\x05 \x01(\t\x12.\n\nstart_time\x18\x06 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12,\n\x08\x65nd_time\x18\x07 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12)\n\x06jitter\x18\x08 \x01(\x0b\x32\x19.google.protobuf.Duration\x12%\n\x04task\x18\n \x01(\x0b\x32\x17.reparto.v1.EnqueueTask\x12$\n\x07overlap\x18\x0b \x01(\x0e\x32\x13.reparto.v1.Overlap\x12%\n\x08\x63\x61tch_up\x18\x0c \x01(\x0e\x32\x13.reparto.v1.CatchUp\x12\x32\n\x0f\x63\x61tch_up_window\x18\r \x01(\x0b\x32\x19.google.protobuf.Duration\x12\x0e\n\x06paused\x18\x0e \x01(\x08\x12\x0c\n\x04note\x18\x0f \x01(\t\x12\x1c\n\x14pause_after_failures\x18\x10 \x01(\x05\x12\x13\n\truns_left\x18\x11 \x01(\x03H\x00\x12.\n\nnext_times\x18\x14 \x03(\x0b\x32\x1a.google.protobuf.Timestamp\x12*\n\tlast_runs\x18\x15 \x03(\x0b\x32\x17.reparto.v1.ScheduleRun\x12\x0f\n\x07version\x18\x16 \x01(\x03\x12\r\n\x05owner\x18\x17 \x01(\t\x12\x11\n\tfrom_file\x18\x18 \x01(\x08\x12\x14\n\x0cwaiting_runs\x18\x19 \x01(\x05\x12\x10\n\x08\x66\x61ilures\x18\x1a \x01(\x05\x12\x1a\n\x12paused_by_failures\x18\x1b \x01(\x08\x12\x0f\n\x07problem\x18\x1c \x01(\t\x12\x18\n\x10\x63ontent_withheld\x18\x1d \x01(\x08\x42\x14\n\x12optional_runs_left\"\x9d\x02\n\x0bScheduleRun\x12\x32\n\x0escheduled_time\x18\x01 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12#\n\x05\x63\x61use\x18\x02 \x01(\x0e\x32\x14.reparto.v1.RunCause\x12%\n\x06status\x18\x03 \x01(\x0e\x32\x15.reparto.v1.RunStatus\x12\x0f\n\x07task_id\x18\x04 \x01(\t\x12)\n\ntask_state\x18\x05 \x01(\x0e\x32\x15.reparto.v1.TaskState\x12\x30\n\x0c\x65nqueue_time\x18\x06 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12\x0f\n\x07skipped\x18\x07 \x01(\x03\x12\x0f\n\x07message\x18\x08 \x01(\t\"s\n\x12PutScheduleRequest\x12&\n\x08schedule\x18\x01 \x01(\x0b\x32\x14.reparto.v1.Schedule\x12\x12\n\nif_version\x18\x02 \x01(\x03\x12\x0e\n\x06resume\x18\x04 \x01(\x08J\x04\x08\x03\x10\x04R\x0bkeep_paused\"=\n\x13PutScheduleResponse\x12&\n\x08schedule\x18\x01 \x01(\x0b\x32\x14.reparto.v1.Schedule\")\n\x12GetScheduleRequest\x12\x13\n\x0bschedule_id\x18\x01 \x01(\t\"=\n\x13GetScheduleResponse\x12&\n\x08schedule\x18\x01 \x01(\x0b\x32\x14.reparto.v1.Schedule\"=\n\x14ListSchedulesRequest\x12\x11\n\tpage_size\x18\x01 \x01(\x05\x12\x12\n\npage_token\x18\x02 \x01(\t\"Y\n\x15ListSchedulesResponse\x12\'\n\tschedules\x18\x01 \x03(\x0b\x32\x14.reparto.v1.Schedule\x12\x17\n\x0fnext_page_token\x18\x02 \x01(\t\",\n\x15\x44\x65leteScheduleRequest\x12\x13\n\x0bschedule_id\x18\x01 \x01(\t\"\x18\n\x16\x44\x65leteScheduleResponse\"9\n\x14PauseScheduleRequest\x12\x13\n\x0bschedule_id\x18\x01 \x01(\t\x12\x0c\n\x04note\x18\x02 \x01(\t\"?\n\x15PauseScheduleResponse\x12&\n\x08schedule\x18\x01 \x01(\x0b\x32\x14.reparto.v1.Schedule\":\n\x15ResumeScheduleRequest\x12\x13\n\x0bschedule_id\x18\x01 \x01(\t\x12\x0c\n\x04note\x18\x02 \x01(\t\"@\n\x16ResumeScheduleResponse\x12&\n\x08schedule\x18\x01 \x01(\x0b\x32\x14.reparto.v1.Schedule\"g\n\x16TriggerScheduleRequest\x12\x13\n\x0bschedule_id\x18\x01 \x01(\t\x12$\n\x07overlap\x18\x02 \x01(\x0e\x32\x13.reparto.v1.Overlap\x12\x12\n\nrequest_id\x18\x03 \x01(\t\"?\n\x17TriggerScheduleResponse\x12$\n\x03run\x18\x01 \x01(\x0b\x32\x17.reparto.v1.ScheduleRun\"\xb0\x01\n\x17\x42\x61\x63kfillScheduleRequest\x12\x13\n\x0bschedule_id\x18\x01 \x01(\t\x12-\n\tfrom_time\x18\x02 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12+\n\x07to_time\x18\x03 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12$\n\x07overlap\x18\x04 \x01(\x0e\x32\x13.reparto.v1.Overlap\"(\n\x18\x42\x61\x63kfillScheduleResponse\x12\x0c\n\x04runs\x18\x01 \x01(\x05\"~\n\x16PreviewScheduleRequest\x12&\n\x08schedule\x18\x01 \x01(\x0b\x32\x14.reparto.v1.Schedule\x12-\n\tfrom_time\x18\x02 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12\r\n\x05\x63ount\x18\x03 \x01(\x05\"D\n\x17PreviewScheduleResponse\x12)\n\x05times\x18\x01 \x03(\x0b\x32\x1a.google.protobuf.Timestamp*z\n\x07Overlap\x12\x17\n\x13OVERLAP_UNSPECIFIED\x10\x00\x12\x10\n\x0cOVERLAP_SKIP\x10\x01\x12\x15\n\x11OVERLAP_QUEUE_ONE\x10\x02\x12\x1a\n\x16OVERLAP_CANCEL_RUNNING\x10\x03\x12\x11\n\rOVERLAP_ALLOW\x10\x04*[\n\x07\x43\x61tchUp\x12\x18\n\x14\x43\x41TCH_UP_UNSPECIFIED\x10\x00\x12\x11\n\rCATCH_UP_LAST\x10\x01\x12\x11\n\rCATCH_UP_NONE\x10\x02\x12\x10\n\x0c\x43\x41TCH_UP_ALL\x10\x03*g\n\x08RunCause\x12\x19\n\x15RUN_CAUSE_UNSPECIFIED\x10\x00\x12\x12\n\x0eRUN_CAUSE_TICK\x10\x01\x12\x16\n\x12RUN_CAUSE_BACKFILL\x10\x02\x12\x14\n\x10RUN_CAUSE_MANUAL\x10\x03*\xf4\x01\n\tRunStatus\x12\x1a\n\x16RUN_STATUS_UNSPECIFIED\x10\x00\x12\x17\n\x13RUN_STATUS_ENQUEUED\x10\x01\x12\x16\n\x12RUN_STATUS_WAITING\x10\x02\x12\x1e\n\x1aRUN_STATUS_SKIPPED_OVERLAP\x10\x03\x12\x1b\n\x17RUN_STATUS_SKIPPED_LATE\x10\x04\x12\x1d\n\x19RUN_STATUS_SKIPPED_EXISTS\x10\x05\x12\x1e\n\x1aRUN_STATUS_SKIPPED_REFUSED\x10\x06\x12\x1e\n\x1aRUN_STATUS_SKIPPED_STOPPED\x10\x07\x32\xbf\x07\n\x0fScheduleService\x12\\\n\x0bPutSchedule\x12\x1e.reparto.v1.PutScheduleRequest\x1a\x1f.reparto.v1.PutScheduleResponse\"\x0c\xea\xf1(\x08schedule\x12\x65\n\x0bGetSchedule\x12\x1e.reparto.v1.GetScheduleRequest\x1a\x1f.reparto.v1.GetScheduleResponse\"\x15\x90\x02\x01\xea\xf1(\x0eread_schedules\x12k\n\rListSchedules\x12 .reparto.v1.ListSchedulesRequest\x1a!.reparto.v1.ListSchedulesResponse\"\x15\x90\x02\x01\xea\xf1(\x0eread_schedules\x12\x65\n\x0e\x44\x65leteSchedule\x12!.reparto.v1.DeleteScheduleRequest\x1a\".reparto.v1.DeleteScheduleResponse\"\x0c\xea\xf1(\x08schedule\x12\x62\n\rPauseSchedule\x12 .reparto.v1.PauseScheduleRequest\x1a!.reparto.v1.PauseScheduleResponse\"\x0c\xea\xf1(\x08schedule\x12\x65\n\x0eResumeSchedule\x12!.reparto.v1.ResumeScheduleRequest\x1a\".reparto.v1.ResumeScheduleResponse\"\x0c\xea\xf1(\x08schedule\x12h\n\x0fTriggerSchedule\x12\".reparto.v1.TriggerScheduleRequest\x1a#.reparto.v1.TriggerScheduleResponse\"\x0c\xea\xf1(\x08schedule\x12k\n\x10\x42\x61\x63kfillSchedule\x12#.reparto.v1.BackfillScheduleRequest\x1a$.reparto.v1.BackfillScheduleResponse\"\x0c\xea\xf1(\x08schedule\x12q\n\x0fPreviewSchedule\x12\".reparto.v1.PreviewScheduleRequest\x1a#.reparto.v1.PreviewScheduleResponse\"\x15\x90\x02\x01\xea\xf1(\x0eread_schedulesB\"Z reparto/gen/reparto/v1;repartov1b\x06proto3')
 
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, globals())
 _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'reparto.v1.schedule_pb2', globals())
@@ -43,54 +43,54 @@ if _descriptor._USE_C_DESCRIPTORS == False:
   _SCHEDULESERVICE.methods_by_name['BackfillSchedule']._serialized_options = b'\352\361(\010schedule'
   _SCHEDULESERVICE.methods_by_name['PreviewSchedule']._options = None
   _SCHEDULESERVICE.methods_by_name['PreviewSchedule']._serialized_options = b'\220\002\001\352\361(\016read_schedules'
-  _OVERLAP._serialized_start=2610
-  _OVERLAP._serialized_end=2732
-  _CATCHUP._serialized_start=2734
-  _CATCHUP._serialized_end=2825
-  _RUNCAUSE._serialized_start=2827
-  _RUNCAUSE._serialized_end=2930
-  _RUNSTATUS._serialized_start=2933
-  _RUNSTATUS._serialized_end=3177
+  _OVERLAP._serialized_start=2608
+  _OVERLAP._serialized_end=2730
+  _CATCHUP._serialized_start=2732
+  _CATCHUP._serialized_end=2823
+  _RUNCAUSE._serialized_start=2825
+  _RUNCAUSE._serialized_end=2928
+  _RUNSTATUS._serialized_start=2931
+  _RUNSTATUS._serialized_end=3175
   _SCHEDULE._serialized_start=156
   _SCHEDULE._serialized_end=967
   _SCHEDULERUN._serialized_start=970
   _SCHEDULERUN._serialized_end=1255
   _PUTSCHEDULEREQUEST._serialized_start=1257
-  _PUTSCHEDULEREQUEST._serialized_end=1374
-  _PUTSCHEDULERESPONSE._serialized_start=1376
-  _PUTSCHEDULERESPONSE._serialized_end=1437
-  _GETSCHEDULEREQUEST._serialized_start=1439
-  _GETSCHEDULEREQUEST._serialized_end=1480
-  _GETSCHEDULERESPONSE._serialized_start=1482
-  _GETSCHEDULERESPONSE._serialized_end=1543
-  _LISTSCHEDULESREQUEST._serialized_start=1545
-  _LISTSCHEDULESREQUEST._serialized_end=1606
-  _LISTSCHEDULESRESPONSE._serialized_start=1608
-  _LISTSCHEDULESRESPONSE._serialized_end=1697
-  _DELETESCHEDULEREQUEST._serialized_start=1699
-  _DELETESCHEDULEREQUEST._serialized_end=1743
-  _DELETESCHEDULERESPONSE._serialized_start=1745
-  _DELETESCHEDULERESPONSE._serialized_end=1769
-  _PAUSESCHEDULEREQUEST._serialized_start=1771
-  _PAUSESCHEDULEREQUEST._serialized_end=1828
-  _PAUSESCHEDULERESPONSE._serialized_start=1830
-  _PAUSESCHEDULERESPONSE._serialized_end=1893
-  _RESUMESCHEDULEREQUEST._serialized_start=1895
-  _RESUMESCHEDULEREQUEST._serialized_end=1953
-  _RESUMESCHEDULERESPONSE._serialized_start=1955
-  _RESUMESCHEDULERESPONSE._serialized_end=2019
-  _TRIGGERSCHEDULEREQUEST._serialized_start=2021
-  _TRIGGERSCHEDULEREQUEST._serialized_end=2124
-  _TRIGGERSCHEDULERESPONSE._serialized_start=2126
-  _TRIGGERSCHEDULERESPONSE._serialized_end=2189
-  _BACKFILLSCHEDULEREQUEST._serialized_start=2192
-  _BACKFILLSCHEDULEREQUEST._serialized_end=2368
-  _BACKFILLSCHEDULERESPONSE._serialized_start=2370
-  _BACKFILLSCHEDULERESPONSE._serialized_end=2410
-  _PREVIEWSCHEDULEREQUEST._serialized_start=2412
-  _PREVIEWSCHEDULEREQUEST._serialized_end=2538
-  _PREVIEWSCHEDULERESPONSE._serialized_start=2540
-  _PREVIEWSCHEDULERESPONSE._serialized_end=2608
-  _SCHEDULESERVICE._serialized_start=3180
-  _SCHEDULESERVICE._serialized_end=4139
+  _PUTSCHEDULEREQUEST._serialized_end=1372
+  _PUTSCHEDULERESPONSE._serialized_start=1374
+  _PUTSCHEDULERESPONSE._serialized_end=1435
+  _GETSCHEDULEREQUEST._serialized_start=1437
+  _GETSCHEDULEREQUEST._serialized_end=1478
+  _GETSCHEDULERESPONSE._serialized_start=1480
+  _GETSCHEDULERESPONSE._serialized_end=1541
+  _LISTSCHEDULESREQUEST._serialized_start=1543
+  _LISTSCHEDULESREQUEST._serialized_end=1604
+  _LISTSCHEDULESRESPONSE._serialized_start=1606
+  _LISTSCHEDULESRESPONSE._serialized_end=1695
+  _DELETESCHEDULEREQUEST._serialized_start=1697
+  _DELETESCHEDULEREQUEST._serialized_end=1741
+  _DELETESCHEDULERESPONSE._serialized_start=1743
+  _DELETESCHEDULERESPONSE._serialized_end=1767
+  _PAUSESCHEDULEREQUEST._serialized_start=1769
+  _PAUSESCHEDULEREQUEST._serialized_end=1826
+  _PAUSESCHEDULERESPONSE._serialized_start=1828
+  _PAUSESCHEDULERESPONSE._serialized_end=1891
+  _RESUMESCHEDULEREQUEST._serialized_start=1893
+  _RESUMESCHEDULEREQUEST._serialized_end=1951
+  _RESUMESCHEDULERESPONSE._serialized_start=1953
+  _RESUMESCHEDULERESPONSE._serialized_end=2017
+  _TRIGGERSCHEDULEREQUEST._serialized_start=2019
+  _TRIGGERSCHEDULEREQUEST._serialized_end=2122
+  _TRIGGERSCHEDULERESPONSE._serialized_start=2124
+  _TRIGGERSCHEDULERESPONSE._serialized_end=2187
+  _BACKFILLSCHEDULEREQUEST._serialized_start=2190
+  _BACKFILLSCHEDULEREQUEST._serialized_end=2366
+  _BACKFILLSCHEDULERESPONSE._serialized_start=2368
+  _BACKFILLSCHEDULERESPONSE._serialized_end=2408
+  _PREVIEWSCHEDULEREQUEST._serialized_start=2410
+  _PREVIEWSCHEDULEREQUEST._serialized_end=2536
+  _PREVIEWSCHEDULERESPONSE._serialized_start=2538
+  _PREVIEWSCHEDULERESPONSE._serialized_end=2606
+  _SCHEDULESERVICE._serialized_start=3178
+  _SCHEDULESERVICE._serialized_end=4137
 # @@protoc_insertion_point(module_scope)

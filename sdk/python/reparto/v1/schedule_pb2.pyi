@@ -118,16 +118,14 @@ class PreviewScheduleResponse(_message.Message):
     def __init__(self, times: _Optional[_Iterable[_Union[_timestamp_pb2.Timestamp, _Mapping]]] = ...) -> None: ...
 
 class PutScheduleRequest(_message.Message):
-    __slots__ = ["if_version", "keep_paused", "resume", "schedule"]
+    __slots__ = ["if_version", "resume", "schedule"]
     IF_VERSION_FIELD_NUMBER: _ClassVar[int]
-    KEEP_PAUSED_FIELD_NUMBER: _ClassVar[int]
     RESUME_FIELD_NUMBER: _ClassVar[int]
     SCHEDULE_FIELD_NUMBER: _ClassVar[int]
     if_version: int
-    keep_paused: bool
     resume: bool
     schedule: Schedule
-    def __init__(self, schedule: _Optional[_Union[Schedule, _Mapping]] = ..., if_version: _Optional[int] = ..., keep_paused: bool = ..., resume: bool = ...) -> None: ...
+    def __init__(self, schedule: _Optional[_Union[Schedule, _Mapping]] = ..., if_version: _Optional[int] = ..., resume: bool = ...) -> None: ...
 
 class PutScheduleResponse(_message.Message):
     __slots__ = ["schedule"]

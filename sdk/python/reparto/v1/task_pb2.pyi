@@ -609,14 +609,12 @@ class ReadOutputResponse(_message.Message):
     def __init__(self, items: _Optional[_Iterable[_Union[OutputItem, _Mapping]]] = ..., position: _Optional[str] = ..., restarted: bool = ..., skipped: _Optional[int] = ..., task: _Optional[_Union[Task, _Mapping]] = ..., restarted_step: _Optional[str] = ...) -> None: ...
 
 class RepairTaskRequest(_message.Message):
-    __slots__ = ["dry_run", "keep_failures", "retry"]
+    __slots__ = ["dry_run", "retry"]
     DRY_RUN_FIELD_NUMBER: _ClassVar[int]
-    KEEP_FAILURES_FIELD_NUMBER: _ClassVar[int]
     RETRY_FIELD_NUMBER: _ClassVar[int]
     dry_run: bool
-    keep_failures: bool
     retry: RetryTaskRequest
-    def __init__(self, retry: _Optional[_Union[RetryTaskRequest, _Mapping]] = ..., dry_run: bool = ..., keep_failures: bool = ...) -> None: ...
+    def __init__(self, retry: _Optional[_Union[RetryTaskRequest, _Mapping]] = ..., dry_run: bool = ...) -> None: ...
 
 class RepairTaskResponse(_message.Message):
     __slots__ = ["retry"]

@@ -447,26 +447,15 @@ export class Client {
       options?.repeatFailed,
       options?.repeat,
       options?.dropSignal,
-      options?.keepFailures,
       options?.dryRun,
     ];
     if (own.every((option) => option === undefined)) return this.#change("retryTask", id, options);
-    const {
-      includeDependents,
-      fromName,
-      repeatFailed,
-      repeat = [],
-      dropSignal,
-      keepFailures,
-      dryRun,
-      ...rest
-    } = options;
+    const { includeDependents, fromName, repeatFailed, repeat = [], dropSignal, dryRun, ...rest } = options;
     if (!Array.isArray(repeat) || repeat.length > 100 || repeat.includes(""))
       throw new TypeError("invalid repeat: pass an array with the names of at most 100 steps");
     if (fromName === "") throw new TypeError('invalid fromName "": pass the name of a step, or leave it out');
     if (dropSignal && !fromName)
       throw new TypeError("dropSignal needs fromName: pass the name of the receive");
-    flag("keepFailures", keepFailures);
     return this.#change("retryTask", id, rest, {
       dryRun: flag("dryRun", dryRun),
       dropSignal: flag("dropSignal", dropSignal),

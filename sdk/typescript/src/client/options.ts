@@ -247,8 +247,6 @@ export interface RetryFromOptions {
   fromName?: string;
   /** Deletes the signal that the receive `fromName` has taken, so that it takes the next one. Default: false. */
   dropSignal?: boolean;
-  /** Has no effect: the handled failures before `fromName` always stay. */
-  keepFailures?: boolean;
   /** Changes nothing, and returns the task as it is with its `plan`. Default: false. */
   dryRun?: boolean;
   /** Calls all failed steps again, also those after which the handler has gone on. Saved steps stay. Default: false. */

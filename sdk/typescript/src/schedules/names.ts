@@ -45,7 +45,7 @@ export const checkSchedule = /* @__PURE__ */ onlyNames<Timing>(
   "a schedule",
   SCHEDULE,
   {
-    keepPaused: SECOND,
+    resume: SECOND,
     ifVersion: SECOND,
     function: IN_TASK,
     input: IN_TASK,

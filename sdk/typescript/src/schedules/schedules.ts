@@ -16,8 +16,8 @@ import { enumOf, infoOf, runOf, scheduleOf, timingOf } from "./convert.js";
 import type { Overlap, Schedule, ScheduleInfo, ScheduleRun, Timing } from "./schedule.js";
 
 export interface PutScheduleOptions extends CallOptions {
-  /** If the schedule is paused, it stays so, with the note of its pause. `false` resumes it. Default: true. */
-  keepPaused?: boolean;
+  /** Also ends a pause, unless the definition has `paused`. By default a paused schedule stays so. */
+  resume?: boolean;
   /** The call rejects with SCHEDULE_CHANGED unless the schedule has this `version`, or is new. */
   ifVersion?: number | "new";
 }
@@ -72,11 +72,10 @@ export class Schedules {
     definition: Schedule<Read, In>,
     options: PutScheduleOptions = {},
   ): Promise<ScheduleInfo> {
-    check("put", options, { signal: true, keepPaused: true, ifVersion: true });
-    const { signal, keepPaused, ifVersion } = options;
+    check("put", options, { signal: true, resume: true, ifVersion: true });
+    const { signal, resume, ifVersion } = options;
     const schedule = await scheduleOf(definition);
-    const resume = !flag("keepPaused", keepPaused ?? true);
-    const request = { schedule, resume, ifVersion: versionOf(ifVersion) };
+    const request = { schedule, resume: flag("resume", resume), ifVersion: versionOf(ifVersion) };
     const response = await this.#caller.call({ signal, task: schedule.task, single: true }, (call) =>
       this.#service.putSchedule(request, call),
     );

@@ -46,7 +46,8 @@ type Schedule struct {
 	// PauseAfterFailures pauses the schedule when this many tasks in a row have failed or
 	// expired. 0: never.
 	PauseAfterFailures int `json:"pause_after_failures"`
-	// RunsLeft is how many more ticks may enqueue a task. nil: no limit.
+	// RunsLeft is how many more ticks may enqueue a task. nil: no limit. A Put with the same times and the same
+	// limit keeps the count; PutIf with a version renews it.
 	RunsLeft *int64 `json:"runs_left"`
 }
 

@@ -32,16 +32,17 @@ type Client struct{ client *client.Client }
 // New returns a Client that uses the connection of c. The caller still closes c.
 func New(c *client.Client) *Client { return &Client{c} }
 
-// Put creates a schedule or replaces its whole definition, including RunsLeft. A paused schedule stays so, unless
-// Resume is set. If the times stay the same, no tick is lost, so a program may put its schedules at each start.
-// The caller becomes the owner of the tasks.
+// Put creates a schedule or replaces its whole definition. A paused schedule stays so, unless Resume is set. If the
+// times stay the same, no tick is lost, and an unchanged RunsLeft keeps its count, so a program may put its schedules
+// at each start. The caller becomes the owner of the tasks.
 func (c *Client) Put(ctx context.Context, s Schedule) (Info, error) { return c.PutIf(ctx, s, 0) }
 
 // IfNew is the version for PutIf that only a schedule has that does not exist.
 const IfNew = -1
 
 // PutIf is like Put, but fails with reason SCHEDULE_CHANGED unless the schedule has this
-// Info.Version; 0 stands for any. If an answer was lost, that change may be the call's own.
+// Info.Version; 0 stands for any. If an answer was lost, that change may be the call's own. With a version, the
+// call always sets RunsLeft.
 func (c *Client) PutIf(ctx context.Context, s Schedule, version int64) (Info, error) {
 	w, err := s.wire()
 	if err != nil {

@@ -20,6 +20,9 @@ const schedulePutLong = `put creates a schedule, or replaces its whole definitio
 out return to their defaults, except that a paused schedule stays so. It
 needs --function, and --cron or --every. The times of all of these add up.
 
+With the same times and the same --runs, the schedule keeps its count of runs.
+To renew the count, give --if-version.
+
 A cron expression has five fields: minute, hour, day of month, month and day
 of week. 'client schedule next' shows its times.`
 

@@ -40,7 +40,7 @@ func (s *Scheduler) Get(ctx context.Context, id string) (*schedule.Schedule, err
 
 // PutOptions say how Put treats the stored schedule.
 type PutOptions struct {
-	IfVersion int64 // the version that it must have, or IfNew; 0: any
+	IfVersion int64 // the version that it must have, or IfNew; 0: any. With a version, Put renews the count of runs
 	Resume    bool  // the definition alone decides whether the schedule is paused
 }
 
@@ -68,10 +68,12 @@ func (s *Scheduler) Put(ctx context.Context, d schedule.Definition, o PutOptions
 			return ErrVersion
 		case len(t.body) == 0 && !s.reserve(d.ID):
 			return ErrTooMany
-		case o.Resume:
-			return t.Put(s.Now(), d, s.Zone)
 		}
-		return t.PutKeepingPause(s.Now(), d, s.Zone)
+		counted := t.Recount(d, o.IfVersion != 0)
+		if o.Resume {
+			return t.Put(s.Now(), counted, s.Zone)
+		}
+		return t.PutKeepingPause(s.Now(), counted, s.Zone)
 	})
 }
 

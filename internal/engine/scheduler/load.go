@@ -170,9 +170,9 @@ func (s *Scheduler) storeEntry(ctx context.Context, id string, d *schedule.Defin
 		case d != nil && t.FileHash == "" && t.Paused && !d.Paused:
 			resumable := *d // nobody could resume a schedule of the file, so it stays one of the API
 			resumable.FileHash = ""
-			return t.PutKeepingPause(s.Now(), resumable, s.Zone)
+			return t.PutKeepingPause(s.Now(), t.Recount(resumable, false), s.Zone)
 		case d != nil && t.FileHash != d.FileHash:
-			return t.Put(s.Now(), *d, s.Zone)
+			return t.Put(s.Now(), t.Recount(*d, false), s.Zone)
 		}
 		return nil
 	})

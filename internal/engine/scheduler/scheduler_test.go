@@ -249,6 +249,35 @@ func TestSetFile_Changes_AffectOnlyTheirEntries(t *testing.T) {
 	})
 }
 
+func TestPut_SameLimitAgain_AddsRunsOnlyWithAVersion(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := start(t, dispatch.Options{}, Options{})
+		d := complete(schedule.Definition{Limited: true, RunsLeft: 3})
+		for i, c := range []struct {
+			o    PutOptions
+			want int
+		}{{PutOptions{}, 2}, {PutOptions{}, 1}, {PutOptions{Resume: true}, 0}, {PutOptions{IfVersion: 3}, 2}} {
+			must(n.Put(t.Context(), d, c.o))
+			if ran := n.pass(2 * time.Minute); len(ran) != c.want {
+				t.Errorf("after put %d, %v ran; want %d runs", i, ran, c.want)
+			}
+		}
+	})
+}
+
+func TestSetFile_ChangedEntryWithTheSameLimit_KeepsItsCount(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := start(t, dispatch.Options{}, Options{})
+		for i, c := range []struct{ limit, want int }{{3, 2}, {3, 1}, {3, 0}, {4, 2}} {
+			d := complete(schedule.Definition{Limited: true, RunsLeft: int64(c.limit), Note: fmt.Sprint(i)})
+			must(0, n.SetFile([]schedule.Definition{d}))
+			if ran := n.pass(2 * time.Minute); len(ran) != c.want {
+				t.Errorf("with file %d, %v ran; want %d runs", i, ran, c.want)
+			}
+		}
+	})
+}
+
 func TestRun_ScheduleOfANewerBalancer_IsLeftAloneUntilDeleted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := memory.New()

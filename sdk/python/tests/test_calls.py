@@ -468,6 +468,15 @@ async def test_schedule_takes_a_zone_by_name_or_as_an_object(client):
         await client.schedules.put("s", total, cron="0 0 1 1 *", time_zone=timezone.utc)
 
 
+async def test_schedule_with_a_repeated_limit_keeps_its_count(client):
+    async def put(runs, every="300d", **options):
+        info = await client.schedules.put("s", total, every=every, runs_left=runs, **options)
+        return info.runs_left
+
+    assert [await put(3), await put(1, if_version=1), await put(3), await put(5)] == [3, 1, 1, 5]
+    assert [await put(2, if_version=4), await put(5, "301d")] == [2, 5]
+
+
 async def test_schedule_is_kept_paused_and_triggered(client):
     schedules, task = client.schedules, Step(grow, Job(1), key="k")
     put = await schedules.put("s", task, cron="0 0 1 1 *", overlap="allow", if_version=-1)

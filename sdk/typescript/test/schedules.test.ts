@@ -1,4 +1,5 @@
 import { defineFunction, Schedules, type Schedule } from "@reparto/sdk/node";
+import { FakeClient } from "@reparto/sdk/testing";
 import { describe, expect, test } from "vitest";
 import { all, balancer, client, echo, worker } from "./setup.js";
 
@@ -75,6 +76,14 @@ describe.each(["grpc", "http"] as const)("schedules by %s", (port) => {
     await schedules.pause("s");
     expect((await schedules.put(yearly)).paused).toBe(true);
     expect((await schedules.put(yearly, { resume: true })).paused).toBe(false);
+  });
+
+  test.each(["balancer", "fake"])("in the %s, a repeated limit does not raise the count", async (kind) => {
+    const schedules = kind === "fake" ? new Schedules(new FakeClient()) : (await start()).schedules;
+    const put = async (runsLeft: number, ifVersion?: number, cron = "0 0 1 1 *") =>
+      (await schedules.put({ id: "s", task: yearly.task, cron, runsLeft }, { ifVersion })).runsLeft;
+    expect([await put(3), await put(1, 1), await put(3), await put(5)]).toEqual([3, 1, 1, 5]);
+    expect([await put(2, 4), await put(5, undefined, "0 0 2 1 *")]).toEqual([2, 5]);
   });
 
   test("with fromStart, the intervals begin at the start", async () => {

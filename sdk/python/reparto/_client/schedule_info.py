@@ -66,7 +66,10 @@ class ScheduleOptions(Timing, total=False):
     pause_after_failures: int | None
     """The schedule pauses when so many tasks in a row have failed or expired. Default: never."""
     runs_left: int | None
-    """How many more ticks may enqueue a task. Default: no limit."""
+    """How many more ticks may enqueue a task. Default: no limit.
+
+    A put with the same times and the same limit keeps the count; one with `if_version` renews it.
+    """
     resume: bool
     """Also end a pause, unless `paused` is set. By default a paused schedule stays so."""
     if_version: int | None

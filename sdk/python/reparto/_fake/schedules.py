@@ -15,6 +15,8 @@ class ScheduleService:
     def __init__(self, tasks: Tasks) -> None:
         self._tasks = tasks
         self._schedules: dict[str, pb.Schedule] = {}
+        #: By ID, the `runs_left` of the last put without a version, and of a later one with it.
+        self._limits: dict[str, tuple[int, ...]] = {}
         self._triggers: dict[tuple[str, str], pb.ScheduleRun] = {}
         self._last_trigger = datetime.min
 
@@ -32,6 +34,8 @@ class ScheduleService:
         if old.paused and not request.resume:
             new.note = (new.paused and new.note) or old.note or new.note
             new.paused = True
+        if new.HasField("runs_left"):
+            self._recount(old, new, renews=request.if_version != 0)
         new.version = old.version + 1
         new.last_runs.extend(old.last_runs)
         self._schedules[new.schedule_id] = new
@@ -75,6 +79,18 @@ class ScheduleService:
             self._triggers[key] = run
         return pb.TriggerScheduleResponse(run=self._triggers[key])
 
+    def _recount(self, old: pb.Schedule, new: pb.Schedule, *, renews: bool) -> None:
+        """Don't raise the count for a put that repeats the times and a limit."""
+        id, limit = new.schedule_id, new.runs_left
+        continues = old.HasField("runs_left") and _times_of(old) == _times_of(new)
+        if continues and renews:
+            self._limits[id] = self._limits[id][0], limit
+        elif continues and limit in self._limits[id]:
+            self._limits[id] = limit, *self._limits[id][1:]
+            new.runs_left = min(limit, old.runs_left)
+        else:
+            self._limits[id] = (limit,)
+
     def _find(self, id: str) -> pb.Schedule:
         if id not in self._schedules:
             message = f"there is no schedule {quote(id)}"
@@ -86,6 +102,10 @@ class ScheduleService:
         schedule.paused, schedule.note = paused, note or schedule.note
         schedule.version += 1
         return schedule
+
+
+def _times_of(s: pb.Schedule) -> tuple[object, ...]:
+    return list(s.cron), s.every, s.offset, s.time_zone, s.start_time, s.end_time
 
 
 def _task_of(schedule: pb.Schedule, time: str) -> task_pb2.EnqueueTask:

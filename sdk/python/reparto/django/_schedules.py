@@ -18,7 +18,8 @@ from ._framework import InvalidTask
 
 Definition = tuple[Step[bytes], ScheduleOptions]
 
-# Each start of a worker would reset the first, and fail on the second.
+# The publisher writes a disputed schedule back with its version, which would undo the count of a
+# tick in between. Each start of a worker would fail on if_version.
 _OPTIONS = [n for n in ScheduleOptions.__annotations__ if n not in ("runs_left", "if_version")]
 _CRON = {"minute": (0, 59), "hour": (0, 23), "day": (1, 31), "month": (1, 12), "weekday": (0, 7)}
 

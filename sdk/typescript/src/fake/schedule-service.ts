@@ -19,6 +19,8 @@ import { checkTask, invalid, refusal } from "./refusals.js";
 
 export class ScheduleCalls {
   readonly #schedules = new Map<string, Schedule>();
+  /** By ID, the `runsLeft` of the last put without a version, and of the last one with it. */
+  readonly #limits = new Map<string, { usual: bigint; renewed?: bigint }>();
   /** By the IDs of the schedule and of the request. */
   readonly #triggered = new Map<string, ScheduleRun>();
   #triggeredAt = 0;
@@ -61,11 +63,29 @@ export class ScheduleCalls {
     const stored = {
       ...schedule!,
       ...pause,
+      optionalRunsLeft: this.#recount(old, schedule!, ifVersion !== 0n),
       version: (old?.version ?? 0n) + 1n,
       lastRuns: old?.lastRuns ?? [],
     };
     this.#schedules.set(id, stored);
     return stored;
+  }
+
+  /** Returns the count to store. A put that repeats the times and a limit raises it only if it renews. */
+  #recount(old: Schedule | undefined, next: Schedule, renews: boolean): Schedule["optionalRunsLeft"] {
+    const limit = next.optionalRunsLeft.value;
+    if (limit === undefined) return next.optionalRunsLeft;
+    const left = old && timesOf(old) === timesOf(next) ? old.optionalRunsLeft.value : undefined;
+    const given = left === undefined ? undefined : this.#limits.get(next.scheduleId);
+    if (given && renews) {
+      given.renewed = limit;
+    } else if (given && [given.usual, given.renewed].includes(limit)) {
+      given.usual = limit;
+      if (left! < limit) return old!.optionalRunsLeft;
+    } else {
+      this.#limits.set(next.scheduleId, { usual: limit });
+    }
+    return next.optionalRunsLeft;
   }
 
   #setPause(id: string, paused: boolean, note: string) {
@@ -103,4 +123,9 @@ export class ScheduleCalls {
     this.#triggered.set(request, run);
     return run;
   }
+}
+
+function timesOf({ cron, timeZone, every, offset, startTime, endTime }: Schedule): string {
+  const times = [every, offset, startTime, endTime].map((t) => `${t?.seconds ?? 0}.${t?.nanos ?? 0}`);
+  return JSON.stringify([cron, timeZone, times]);
 }

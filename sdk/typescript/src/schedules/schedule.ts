@@ -64,7 +64,10 @@ export interface Schedule<Read = Data, In = Read> extends Timing {
   note?: string;
   /** The schedule pauses when this many tasks in a row have failed or expired. Default or 0: never. */
   pauseAfterFailures?: number;
-  /** How many more ticks may enqueue a task. Default: no limit. */
+  /**
+   * How many more ticks may enqueue a task. Default: no limit. A put with the same times and the same limit keeps
+   * the count; one with `ifVersion` renews it.
+   */
   runsLeft?: number;
 }
 

@@ -41,6 +41,7 @@ type limits struct{ dispatch.Limits }
 // instead of a payload. The error is a *refusal; t is then incomplete.
 func (l *limits) task(t *task.Task, now time.Time, f submitFields, asText bool, timeout, attemptTimeout time.Duration) error {
 	defaults := l.Functions.Of(f.GetFunction())
+	t.Metadata = f.GetMetadata()
 	if err := l.content(t, f, asText, defaults.MaxAttempts); err != nil {
 		return err
 	}
@@ -76,11 +77,11 @@ func (s *Tasks) Check(t *task.Task, now time.Time, f submitFields, asText bool, 
 	return s.limits.task(t, now, f, asText, timeout, attemptTimeout)
 }
 
-// content converts and validates the fields that all kinds of tasks share; the caller
-// adds the times. If FreshID is set, it leaves the fingerprint to the caller: a submitted task
+// content converts and validates the fields that all kinds of tasks share; the caller has set Metadata,
+// and adds the times. If FreshID is set, it leaves the fingerprint to the caller: a submitted task
 // needs none. attempts is the default of the function, or 0. The error is a *refusal.
 func (l *limits) content(t *task.Task, f taskFields, asText bool, attempts int) error {
-	t.ID, t.Function, t.Payload, t.Metadata = f.GetTaskId(), f.GetFunction(), f.GetPayload(), f.GetMetadata()
+	t.ID, t.Function, t.Payload = f.GetTaskId(), f.GetFunction(), f.GetPayload()
 	t.MaxAttempts, t.Priority = int(f.GetMaxAttempts()), int(f.GetPriority())
 	if err := task.CheckFunction(t.Function); err != nil {
 		return Refuse(err)

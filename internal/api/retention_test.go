@@ -9,8 +9,10 @@ import (
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/api"
 	"reparto/internal/core/balance"
+	"reparto/internal/core/task"
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/store/memory"
+	"reparto/internal/wire/retentionmark"
 )
 
 func TestRetention_NobodyHasSetOne_FailuresStayForAWeek(t *testing.T) {
@@ -66,5 +68,59 @@ func TestRetention_NobodyHasSetOne_FailuresStayForAWeek(t *testing.T) {
 				t.Errorf("a success is kept for %v", got)
 			}
 		})
+	}
+}
+
+func TestRetention_DefaultOfAnSDK_YieldsToALongerOneOfTheBalancer(t *testing.T) {
+	const day, week = 24 * time.Hour, 7 * 24 * time.Hour
+	marked := retentionmark.Marked(nil, week)
+	for name, c := range map[string]struct {
+		metadata             map[string]string
+		sent, balancer, want time.Duration
+	}{
+		"longer flag":      {marked, week, 30 * day, 30 * day},
+		"shorter flag":     {marked, week, time.Hour, week},
+		"no flag":          {marked, week, 0, week},
+		"named":            {nil, week, 30 * day, week},
+		"named afterwards": {marked, day, 30 * day, day},
+	} {
+		t.Run(name, func(t *testing.T) {
+			store := memory.New()
+			h := serve(t, dispatch.Options{Store: store, Balance: balance.Options{FailedRetention: c.balancer}}, api.Options{})
+			h.graph(&pb.EnqueueTask{
+				TaskId: "a", Function: "f", TimeToLive: durationpb.New(time.Millisecond), Metadata: c.metadata,
+				Retention: durationpb.New(time.Minute), FailedRetention: durationpb.New(c.sent),
+				OnFinish: &pb.Callback{Function: "ended"},
+			})
+			if _, err := h.tasks.WaitTask(h.ctx, &pb.WaitTaskRequest{TaskId: "a"}); err != nil {
+				t.Fatal(err)
+			}
+			r, err := store.Get(t.Context(), "a")
+			if err != nil {
+				t.Fatal(err)
+			}
+			if got := r.ForgetAt.Sub(r.Finished); got != c.want || len(r.Metadata) > 0 {
+				t.Errorf("it is kept for %v with the metadata %v, want %v and none", got, r.Metadata, c.want)
+			}
+			callback, err := store.Get(t.Context(), r.OnFinish().TaskID)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if got := callback.Durable.KeptFor(task.Failed, c.balancer); got != c.want {
+				t.Errorf("a failure of its callback is kept for %v, want %v", got, c.want)
+			}
+		})
+	}
+}
+
+func TestEnqueue_RepeatWithTheRetentionMark_JoinsTheTaskWithoutIt(t *testing.T) {
+	h := serve(t, dispatch.Options{Store: memory.New()}, api.Options{})
+	own := map[string]string{"tenant": "acme"}
+	for _, metadata := range []map[string]string{own, retentionmark.Marked(own, time.Hour), own} {
+		repeat := &pb.EnqueueTask{TaskId: "a", Function: "f", Metadata: metadata, FailedRetention: durationpb.New(time.Hour)}
+		resp, err := h.tasks.Enqueue(h.ctx, &pb.EnqueueRequest{Tasks: []*pb.EnqueueTask{repeat}})
+		if err != nil || resp.GetResults()[0].GetError() != nil {
+			t.Errorf("with the metadata %v: got %v, %v", metadata, resp, err)
+		}
 	}
 }

@@ -122,8 +122,8 @@ func (r *Record) CallbackTask() *Record {
 			Deadline: r.Finished.Add(c.TTL), MaxAttempts: c.MaxAttempts, Priority: r.Priority,
 			Durable: &Durable{
 				Backoff: r.Durable.Backoff, Retention: r.Durable.Retention, FailedRetention: r.Durable.FailedRetention,
-				DefaultRetention: r.Durable.DefaultRetention,
-				TTL:              c.TTL, DefaultTTL: r.Durable.DefaultTTL || c.TTL > r.Durable.TTL,
+				FailedRetentionIsMinimum: r.Durable.FailedRetentionIsMinimum, DefaultRetention: r.Durable.DefaultRetention,
+				TTL: c.TTL, DefaultTTL: r.Durable.DefaultTTL || c.TTL > r.Durable.TTL,
 			},
 		},
 		PayloadBytes: size, State: Queued, Enqueued: r.Finished, Due: r.Finished,

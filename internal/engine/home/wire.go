@@ -36,6 +36,7 @@ type wireDurable struct {
 	RunAt                             time.Time
 	Delayed, FixedDeadline, Submitted bool
 	DefaultRetention                  bool
+	FailedRetentionIsMinimum          bool
 	Manual, DefaultTTL                bool
 	Backoff                           wireBackoff
 	TTL, Retention, FailedRetention   time.Duration
@@ -143,7 +144,7 @@ func wireDurableOf(d *task.Durable) *wireDurable {
 	w := &wireDurable{
 		RunAt: d.RunAt, Delayed: d.Delayed, FixedDeadline: d.FixedDeadline, Submitted: d.Submitted, Manual: d.Manual,
 		TTL: d.TTL, DefaultTTL: d.DefaultTTL, Retention: d.Retention, FailedRetention: d.FailedRetention, Unknown: d.Unknown,
-		DefaultRetention: d.DefaultRetention, RetriedAt: d.RetriedAt,
+		DefaultRetention: d.DefaultRetention, FailedRetentionIsMinimum: d.FailedRetentionIsMinimum, RetriedAt: d.RetriedAt,
 		Unique: d.Unique, UniqueUntilStart: d.UniqueUntilStart,
 		Backoff: wireBackoff{Initial: d.Backoff.Initial, Maximum: d.Backoff.Maximum, Multiplier: d.Backoff.Multiplier, Jitter: d.Backoff.Jitter},
 	}
@@ -174,7 +175,7 @@ func (w *wireDurable) durable() *task.Durable {
 	d := &task.Durable{
 		RunAt: w.RunAt, Delayed: w.Delayed, FixedDeadline: w.FixedDeadline, Submitted: w.Submitted, Manual: w.Manual,
 		TTL: w.TTL, DefaultTTL: w.DefaultTTL, Retention: w.Retention, FailedRetention: w.FailedRetention, Unknown: w.Unknown,
-		DefaultRetention: w.DefaultRetention, RetriedAt: w.RetriedAt,
+		DefaultRetention: w.DefaultRetention, FailedRetentionIsMinimum: w.FailedRetentionIsMinimum, RetriedAt: w.RetriedAt,
 		Unique: w.Unique, UniqueUntilStart: w.UniqueUntilStart,
 		Backoff: task.Backoff{Initial: w.Backoff.Initial, Maximum: w.Backoff.Maximum, Multiplier: w.Backoff.Multiplier, Jitter: w.Backoff.Jitter},
 	}

@@ -8,6 +8,7 @@ import (
 
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/lab/conformance/script"
+	"reparto/internal/wire/retentionmark"
 )
 
 const dayMs = 24 * hourMs
@@ -93,6 +94,9 @@ func (x *scene) storesJob(c script.Call, options script.JobOptions) {
 	equal(x, "the number of tasks", len(call.request.GetTasks()), 1)
 	got := call.request.GetTasks()[0]
 	want := jobTask(c, options)
+	if c.Definition.FailedRetentionMs == 0 && c.Options.FailedRetentionMs == 0 {
+		want.Metadata = retentionmark.Marked(nil, want.GetFailedRetention().AsDuration())
+	}
 	want.TaskId, want.FreshId = got.GetTaskId(), got.GetFreshId()
 	x.check(proto.Equal(got, want), "want the task {%v}, got {%v}", want, got)
 	call.send(&pb.EnqueueResponse{Results: []*pb.Enqueued{{TaskId: got.GetTaskId()}}})

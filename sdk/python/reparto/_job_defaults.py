@@ -7,6 +7,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from ._backoff import Backoff
+from ._retention_mark import WEEK, DefaultRetention
 from ._time import seconds
 
 _HOUR = 3600
@@ -16,7 +17,6 @@ _ATTEMPTS = 20
 _ATTEMPT_TIMEOUT = _HOUR / 2
 _FIRST_PAUSE = 1
 _JITTER = 0.2
-_FAILED_RETENTION = 7 * _DAY
 
 _OF_SUBMIT = "max_attempts", "attempt_timeout", "priority"
 _DURATIONS = "attempt_timeout", "time_to_live", "retention", "failed_retention"
@@ -44,7 +44,7 @@ def complete(options: dict[str, Any], defined: Mapping[str, Any], *, durable: bo
         options["backoff"] = complete_backoff(options["backoff"])
     if not _is_set("failed_retention", options.get("failed_retention")):
         retention = seconds("retention", options.get("retention") or 0)
-        options["failed_retention"] = max(_FAILED_RETENTION, retention)
+        options["failed_retention"] = DefaultRetention(max(WEEK, retention))
 
 
 def complete_backoff(backoff: Any) -> Any:

@@ -16,11 +16,13 @@ import { describe, expect, expectTypeOf, onTestFinished, test, vi } from "vitest
 import { z } from "zod";
 import { all, balancer, client, logger } from "./setup.js";
 
+const MARK = "reparto-default-failed-retention";
 const DEFAULTS = {
   task_id: "a",
   max_attempts: 20,
   attempt_timeout: "1800s",
   failed_retention: "604800s",
+  metadata: { [MARK]: "604800" },
   backoff: { initial: "1s", maximum: "3600s", jitter: 0.2 },
 };
 
@@ -34,12 +36,33 @@ test.each<[JobOptions, EnqueueOptions, object]>([
     { backoff: { jitter: 0 } },
     { backoff: { initial: "1s", maximum: "3600s" } },
   ],
-  [{ retention: "1h" }, { retention: "10d" }, { retention: "864000s", failed_retention: "864000s" }],
+  [
+    { retention: "1h" },
+    { retention: "10d" },
+    { retention: "864000s", failed_retention: "864000s", metadata: { [MARK]: "864000" } },
+  ],
+  [{ failedRetention: "7d" }, {}, { metadata: undefined }],
+  [{}, { failedRetention: "7d" }, { metadata: undefined }],
   [{ timeToLive: "1h" }, { expiresAt: new Date("2040-01-01") }, { expire_time: "2040-01-01T00:00:00Z" }],
   [{ maxAttempts: 2, priority: 1 }, { maxAttempts: 4 }, { max_attempts: 4, priority: 1 }],
 ])("a job with %j, enqueued with %j", (defined, called, differences) => {
   const row = outboxRow(defineJob<number>("mail", defined), 1, { id: "a", ...called });
   expect(JSON.parse(row.args[2])).toEqual({ ...DEFAULTS, ...differences });
+});
+
+test.each([
+  ["many entries", Object.fromEntries(Array.from({ length: 64 }, (_, n) => [`key${n}`, ""]))],
+  ["many bytes", { a: "é".repeat(8191) }],
+])("metadata with %s gets no mark that the outbox would refuse", (_, metadata) => {
+  const row = outboxRow(defineJob<number>("mail"), 1, { id: "a", metadata });
+  expect(JSON.parse(row.args[2])).toEqual({ ...DEFAULTS, metadata });
+});
+
+test("the fake hides the mark, and joins a repeat without it", async () => {
+  const [fake, mail] = [new FakeClient(), defineJob<number>("mail")];
+  await fake.enqueue(mail, 1, { id: "a" });
+  await fake.enqueue(mail, 1, { id: "a", failedRetention: "1d" });
+  expect((await fake.get("a")).metadata).toEqual({});
 });
 
 test.each<[object, string]>([

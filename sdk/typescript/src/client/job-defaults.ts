@@ -22,7 +22,7 @@ const FAILED_RETENTION_MS = 7 * DAY_MS;
  */
 export function withJobDefaults(job: JobOptions, options: EnqueueOptions): EnqueueOptions {
   const retention = options.retention ?? job.retention;
-  const failedRetention = milliseconds("failedRetention", options.failedRetention ?? job.failedRetention);
+  const failedRetention = namedFailedRetention(job, options);
   return {
     ...options,
     retention,
@@ -31,6 +31,11 @@ export function withJobDefaults(job: JobOptions, options: EnqueueOptions): Enque
     onFinish: options.onFinish ?? job.onFinish,
     backoff: jobBackoff(options.backoff ?? {}),
   };
+}
+
+/** Returns the `failedRetention` of the call or of the definition in milliseconds, or 0 for the default. */
+export function namedFailedRetention(job: JobOptions, options: EnqueueOptions): number {
+  return milliseconds("failedRetention", options.failedRetention ?? job.failedRetention);
 }
 
 /**

@@ -15,6 +15,7 @@ import {
   type Failure,
 } from "../gen/reparto/v1/task_pb.js";
 import type { Suspend } from "../gen/reparto/v1/worker_pb.js";
+import { withoutRetentionMark } from "../retention-mark.js";
 import { isSnooze } from "../worker/failure.js";
 import type { Outcome } from "../worker/job.js";
 import { backoffStep, DEFAULT_LIFE_MS, Entry, msOf } from "./entry.js";
@@ -71,7 +72,8 @@ export class Ledger {
   }
 
   /** Stores a task, or returns the one that it joins. */
-  enqueue(spec: EnqueueTask): Entry {
+  enqueue(sent: EnqueueTask): Entry {
+    const spec = withoutRetentionMark(sent);
     const existing = this.entries.get(spec.taskId);
     if (existing?.hasContent(spec)) return existing;
     if (existing)

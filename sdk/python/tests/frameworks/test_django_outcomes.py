@@ -2,6 +2,7 @@
 
 import psycopg
 import pytest
+from conftest import PATIENCE
 
 from reparto import Client, TaskFailed, testing
 
@@ -182,3 +183,24 @@ def test_pool_has_a_connection_for_each_slot(shop, database, sync, pool, warns):
         eventually(lambda: db.execute(waiting).fetchone() == (together,))
     assert sync.wait_many(ids) == [b"1"] * 8
     assert ("has 7 connections for 8 slots" in shop.log()) == warns
+
+
+@pytest.mark.parametrize("flags", [["--failed-retention=30d"]])
+@pytest.mark.parametrize("has_outbox", [False, True])
+def test_failure_is_kept_for_the_balancers_time_unless_named(shop, sync, request, has_outbox):
+    if has_outbox:
+        database = request.getfixturevalue("database")
+        shop.append("settings.py", "OPTIONS['outbox'] = 'default'")
+        shop.run("manage.py", "migrate")
+        shop.relay(database)
+    ids = shop.shell(
+        """
+        from shop.tasks import echo
+        for options in {}, {"retention": "1h"}, {"failed_retention": "7d"}:
+            print(echo.using(time_to_live="1ms", **options).enqueue().id)
+        """
+    ).split()
+    for id, days in zip(ids, [30, 30, 7], strict=True):
+        sync.wait_for_arrival(id, timeout=PATIENCE)
+        ended = eventually(lambda id=id: (info := sync.get(id)).done and info)
+        assert ((ended.forget_at - ended.finished_at).days, ended.metadata) == (days, {})

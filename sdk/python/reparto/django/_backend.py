@@ -20,7 +20,7 @@ from .._client import rules as _rules
 from .._client.background import outcome_of
 from .._client.graphs import Step
 from .._errors import Code, NoVerdict
-from . import _checks, _commit, _functions, _provisional, _result
+from . import _arguments, _checks, _commit, _functions, _provisional, _result, _sharing
 from ._call import PATH, Call, step_of
 from ._caller import Found, Stored
 from ._configured import Configured
@@ -74,6 +74,10 @@ class Backend(Configured):
         # It may import the module of the task, whose code may use the database.
         return cast(TaskResult, await sync_to_async(self._result_of)(id, found, row))
 
+    def validate_task(self, task: base.Task) -> None:
+        super().validate_task(task)
+        _sharing.note(task)  # Django calls this method at each definition
+
     def check(self, **kwargs: Any) -> list[Any]:
         return list(_checks.problems(self))
 
@@ -100,9 +104,12 @@ class Backend(Configured):
         self.validate_task(task)
         call = Call.of(task, args, kwargs, now)
         try:
-            return call, step_of(self.config, task, call)
+            step = step_of(self.config, task, call)
         except ImportError as error:
             raise InvalidTask(str(error)) from None
+        if not step.options.get("manual"):  # the function of a manual task is never called
+            _arguments.check(task, args, kwargs)
+        return call, step
 
     def _function_of(self, task: base.Task, *, may_share: bool) -> str:
         function = _functions.of_task(self.config, task)
@@ -110,7 +117,8 @@ class Backend(Configured):
         if is_shared and not may_share:
             raise ValueError(
                 f"the task {task.module_path} shares a function with other tasks of its queue: "
-                f"to address them all, give the name {function!r}"
+                f"to give it its own, {_sharing.cure(self.config, task)}. "
+                f"The name {function!r} addresses all of those tasks"
             )
         return function
 

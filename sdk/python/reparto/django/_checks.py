@@ -13,10 +13,12 @@ from django.utils.module_loading import import_string
 from .. import _keywords
 from .._client.sync import SyncClient
 from .._transport.address import _SCHEMES
-from . import _functions, _offers, _schedules, _worker
+from . import _functions, _offers, _schedules, _sharing, _worker
 from ._configured import Configured
 from ._framework import InvalidTaskBackend
 from ._functions import Catalog, NameClash
+
+_MOST_NAMED = 5  # tasks in one message
 
 
 def problems(backend: Configured) -> Iterator[checks.CheckMessage]:
@@ -36,6 +38,11 @@ def problems(backend: Configured) -> Iterator[checks.CheckMessage]:
             yield checks.Error(str(error), obj=where, id=id)
     # Projects that work get the messages below too, so they must pass --fail-level WARNING.
     yield from _unserved(backend, where)
+    if paths := _sharing.outside_tasks_modules(backend.config):
+        names = ", ".join(paths[:_MOST_NAMED]) + (" and others" if paths[_MOST_NAMED:] else "")
+        message = f"these tasks share the function, limits and metrics of their queue: {names}"
+        hint = f"To give a task its own function, {_sharing.MOVE_OR_NAME}."
+        yield checks.Info(message, hint=hint, obj=where, id="reparto.W007")
 
 
 def _unserved(backend: Configured, where: str) -> Iterator[checks.CheckMessage]:

@@ -53,18 +53,32 @@ def of_queue(config: Config, queue: str) -> str:
 
 def of_task(config: Config, task: Task) -> str:
     """Raise ImportError for a task that no worker could import."""
-    declared = _import(task.module_path)
+    stays = not is_moved(config, task)
     if (name := _given_name(task)) and not _is_discoverable(task) and not _find_named(name):
         raise ImportError(
             f"workers can't find the task {name!r} by its name: "
             "define or import it in the module tasks of an installed app"
         )
     function = config.in_namespace(name_of(task))
-    stays = (declared.backend, declared.queue_name) == (config.alias, task.queue_name)
-    alone = _NAME.fullmatch(function) and (name or _is_discoverable(task))
+    alone = _NAME.fullmatch(function) and not is_outside_tasks(task)
     if config.function_per_task and stays and alone:
         return function
     return of_queue(config, task.queue_name)
+
+
+def is_moved(config: Config, task: Task) -> bool:
+    """Report whether `using` has changed a task's queue or backend, or raise ImportError."""
+    declared = _import(task.module_path)
+    return (declared.backend, declared.queue_name) != (config.alias, task.queue_name)
+
+
+def is_outside_tasks(task: Task) -> bool:
+    """Report whether a task has neither a name nor a module by which `discover` finds it."""
+    return not _given_name(task) and not _is_discoverable(task)
+
+
+def is_in_tests(task: Task) -> bool:
+    return bool(_NEVER_IMPORTED.search(f".{task.func.__module__}"))
 
 
 def name_in(config: Config, function: str, noted: str | None) -> str:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import inspect
 import re
 from typing import Any
 
@@ -11,7 +10,7 @@ from django.conf import settings
 from .. import _keywords
 from .._client.graphs import Step
 from .._client.schedule_info import ScheduleOptions, put_request
-from . import _functions
+from . import _arguments, _functions
 from ._call import Call, step_of
 from ._config import Config
 from ._framework import InvalidTask
@@ -49,8 +48,7 @@ def _definition(config: Config, entry: Any) -> Definition:
     args, kwargs = entry.pop("args", ()), entry.pop("kwargs", {})
     if not isinstance(args, list | tuple) or not isinstance(kwargs, dict):
         raise TypeError('give "args" as a list, and "kwargs" as a dict')
-    context = [None] if task.takes_context else []
-    inspect.signature(task.func, follow_wrapped=False).bind(*context, *args, **kwargs)
+    _arguments.check(task, args, kwargs)
     step = step_of(config, task, Call.of(task, args, kwargs))
     if entry.get("cron") and "TZ=" not in str(entry["cron"]):
         entry.setdefault("time_zone", settings.TIME_ZONE)

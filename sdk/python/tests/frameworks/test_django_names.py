@@ -145,6 +145,43 @@ def test_check_says_why_no_worker_would_serve_a_task(shop):
     assert re.search("E006.*same name 'invoice'", shop.run("manage.py", "check", status=1))
 
 
+LIMIT = """
+from django.tasks import default_task_backend as backend
+from reparto import Limits
+from shop.billing import invoice
+try:
+    backend.client.update_limits(invoice, Limits(max_running=1))
+except ValueError as error:
+    print(error)
+"""
+
+
+def test_check_and_a_limit_name_the_cure_for_a_task_outside_tasks(shop, sync):
+    cure = "import it there and give it a name"
+    shop.append("shop/billing.py", INVOICE.format(""))
+    shop.append("shop/test_billing.py", INVOICE.format(""))
+    shop.append("urls.py", "import shop.billing, shop.test_billing\nurlpatterns = []")
+    shop.append("settings.py", "ROOT_URLCONF = 'urls'")
+    report = shop.run("manage.py", "check", "--fail-level", "WARNING")
+    assert re.search(f"W007.*shop.billing.invoice.*{cure}", report, re.DOTALL), report
+    assert "test_billing" not in report
+    assert cure in shop.shell(LIMIT)
+
+    (shop.root / "shop/billing.py").write_text(INVOICE.format("name='invoice'"))
+    shop.append("shop/tasks/bills.py", "from shop.billing import invoice")
+    assert "shop.billing" not in shop.run("manage.py", "check")
+    assert shop.shell(LIMIT) == ""
+    assert sync.get_limits("invoice").max_running == 1
+
+
+def test_project_that_has_chosen_shared_functions_gets_no_note(shop):
+    shop.append("shop/billing.py", INVOICE.format(""))
+    shop.append("shop/tasks/bills.py", "import shop.billing")
+    shop.append("settings.py", "OPTIONS['function_per_task'] = False")
+    assert "W007" not in shop.run("manage.py", "check")
+    assert 'set "function_per_task" to True' in shop.shell(LIMIT)
+
+
 SEEN = """
 import builtins, sys
 from django.tasks import task

@@ -9,7 +9,9 @@ import (
 	"reparto/client"
 	"reparto/internal/wire/retentionmark"
 	"reparto/repartotest"
+	"reparto/worker"
 	"reparto/worker/typed"
+	"reparto/worker/workertest"
 )
 
 func TestJob_FailedRetention_IsMarkedAsADefaultUnlessNamed(t *testing.T) {
@@ -42,5 +44,19 @@ func TestJob_RetentionMark_IsNeitherSeenByMiddlewareNorStored(t *testing.T) {
 	info, err2 := c.Get(t.Context(), id)
 	if err := errors.Join(err1, err2); err != nil || seen > 0 || len(info.Metadata) > 0 {
 		t.Errorf("the middleware saw %d entries, and the task has %v: %v", seen, info.Metadata, err)
+	}
+}
+
+func TestJob_ChildInAUnitTest_HasNoRetentionMark(t *testing.T) {
+	job := typed.DefineJob[int]("job")
+	run := workertest.Run{Children: job.Handlers(func(_ context.Context, child worker.Task, _ int) error {
+		if len(child.Metadata) > 0 {
+			t.Errorf("the child has the metadata %v", child.Metadata)
+		}
+		return nil
+	})}
+	parent := func(ctx context.Context, _ worker.Task) ([]byte, error) { return nil, job.Call(ctx, "child", 1) }
+	if _, err := run.Call(t.Context(), parent, worker.Task{}); err != nil {
+		t.Error(err)
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/wire/jsonstring"
+	"reparto/internal/wire/retentionmark"
 	"reparto/worker"
 	"reparto/worker/internal/journal"
 	"reparto/worker/internal/steps"
@@ -216,7 +217,7 @@ func (l *ledger) start(c *pb.Child) *pb.Error {
 	started.cleanUp, started.omitsResult = c.GetOnAbort(), c.GetOmitResult()
 	started.task = worker.Task{
 		ID: id, Function: t.GetFunction(), Payload: t.GetPayload(), Key: t.GetKey(),
-		Metadata: jsonstring.Unmarked(t.GetMetadata()),
+		Metadata: retentionmark.Unmarked(jsonstring.Unmarked(t.GetMetadata())),
 		Priority: int(t.GetPriority()),
 	}
 	if t.GetManual() {

@@ -8,6 +8,7 @@ from datetime import datetime, timedelta
 from typing import Any, Literal, TypedDict, get_args
 from zoneinfo import ZoneInfo
 
+from .. import _retention_mark
 from .._switches import is_on
 from .._text import quote
 from .._time import Duration
@@ -217,7 +218,7 @@ def info_of(s: pb.Schedule) -> ScheduleInfo:
         key=s.task.key,
         unique=s.task.unique,
         unique_until_start=s.task.unique_until_start,
-        metadata=dict(s.task.metadata),
+        metadata={k: v for k, v in s.task.metadata.items() if k != _retention_mark.KEY},
         cron=tuple(s.cron),
         every=s.every.ToTimedelta() or None,
         offset=s.offset.ToTimedelta(),

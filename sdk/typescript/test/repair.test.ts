@@ -182,30 +182,29 @@ describe.each(["balancer", "fake"])("with the %s", (kind) => {
   });
 
   // The journal has no record of a clean-up, so only the step after it can keep the failure.
-  test.each([
-    { fromName: "refund" },
-    { fromName: "release" },
-    { fromName: "second" },
-  ])("two retries from $fromName keep a failure that clean-ups have followed", async (options) => {
-    const banks = new Banks();
-    const c = await start(async (_, { onAbort, step }) => {
-      await step("first", () => banks.call("first")).catch(async () => {
-        await onAbort("refund", "undo", "");
-        await onAbort("release", "undo", "");
-        await step("second", () => void banks.calls.push("second"));
+  test.each([{ fromName: "refund" }, { fromName: "release" }, { fromName: "second" }])(
+    "two retries from $fromName keep a failure that clean-ups have followed",
+    async (options) => {
+      const banks = new Banks();
+      const c = await start(async (_, { onAbort, step }) => {
+        await step("first", () => banks.call("first")).catch(async () => {
+          await onAbort("refund", "undo", "");
+          await onAbort("release", "undo", "");
+          await step("second", () => void banks.calls.push("second"));
+        });
+        await step("ship", () => banks.call("ship"));
       });
-      await step("ship", () => banks.call("ship"));
-    });
-    await expect(c.wait("main")).rejects.toThrow("ship is down");
-    for await (const cleanUp of c.list({ parentId: "main" })) await c.wait(cleanUp.id);
-    await c.retry("main", options);
-    await expect(c.wait("main")).rejects.toThrow("ship is down");
-    expect(banks.calls).toEqual(["first", "second", "ship", "second", "ship"]);
+      await expect(c.wait("main")).rejects.toThrow("ship is down");
+      for await (const cleanUp of c.list({ parentId: "main" })) await c.wait(cleanUp.id);
+      await c.retry("main", options);
+      await expect(c.wait("main")).rejects.toThrow("ship is down");
+      expect(banks.calls).toEqual(["first", "second", "ship", "second", "ship"]);
 
-    const plan = await repaired(c, banks, options);
-    expect(plan.keptFailures).toEqual(["first"]);
-    expect(banks.calls).toEqual(["second", "ship"]);
-  });
+      const plan = await repaired(c, banks, options);
+      expect(plan.keptFailures).toEqual(["first"]);
+      expect(banks.calls).toEqual(["second", "ship"]);
+    },
+  );
 
   test("the backoff of a step shows its error, and can be ended", async () => {
     const banks = new Banks();

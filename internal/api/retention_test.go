@@ -86,7 +86,8 @@ func TestRetention_DefaultOfAnSDK_YieldsToALongerOneOfTheBalancer(t *testing.T) 
 	} {
 		t.Run(name, func(t *testing.T) {
 			store := memory.New()
-			h := serve(t, dispatch.Options{Store: store, Balance: balance.Options{FailedRetention: c.balancer}}, api.Options{})
+			balancer := dispatch.Options{Store: store, Balance: balance.Options{FailedRetention: c.balancer}}
+			h := serve(t, balancer, api.Options{})
 			h.graph(&pb.EnqueueTask{
 				TaskId: "a", Function: "f", TimeToLive: durationpb.New(time.Millisecond), Metadata: c.metadata,
 				Retention: durationpb.New(time.Minute), FailedRetention: durationpb.New(c.sent),
@@ -117,7 +118,9 @@ func TestEnqueue_RepeatWithTheRetentionMark_JoinsTheTaskWithoutIt(t *testing.T) 
 	h := serve(t, dispatch.Options{Store: memory.New()}, api.Options{})
 	own := map[string]string{"tenant": "acme"}
 	for _, metadata := range []map[string]string{own, retentionmark.Marked(own, time.Hour), own} {
-		repeat := &pb.EnqueueTask{TaskId: "a", Function: "f", Metadata: metadata, FailedRetention: durationpb.New(time.Hour)}
+		repeat := &pb.EnqueueTask{
+			TaskId: "a", Function: "f", Metadata: metadata, FailedRetention: durationpb.New(time.Hour),
+		}
 		resp, err := h.tasks.Enqueue(h.ctx, &pb.EnqueueRequest{Tasks: []*pb.EnqueueTask{repeat}})
 		if err != nil || resp.GetResults()[0].GetError() != nil {
 			t.Errorf("with the metadata %v: got %v, %v", metadata, resp, err)

@@ -31,7 +31,7 @@ const (
 	StoreUnavailable Reason = "STORE_UNAVAILABLE"
 	// FAILED_PRECONDITION: the store can't hold this one task: it is damaged there, or
 	// larger than a record may be. As a failure: the store could not keep what became
-	// of a durable task.
+	// of a durable task. Also the retry of a gRPC call that came with an authorization.
 	StoreRefused Reason = "STORE_REFUSED"
 	// ALREADY_EXISTS: the task_id belongs to a task with other content. Choose another.
 	TaskIDConflict Reason = "TASK_ID_CONFLICT"
@@ -112,7 +112,7 @@ const (
 	// It may not make this call of AdminService, or change tasks of other principals.
 	MayNotAdminister Reason = "MAY_NOT_ADMINISTER"
 	// In an SDK's wait, and for a result by HTTP: the task has succeeded, but the principal may
-	// not see its result.
+	// not see its result. Also a redirect of an HTTP server that would take the caller's token to another site.
 	ContentWithheld Reason = "CONTENT_WITHHELD"
 	// It may not report text peers.
 	MayNotReport Reason = "MAY_NOT_REPORT"

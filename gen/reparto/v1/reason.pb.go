@@ -56,7 +56,7 @@ const (
 	Reason_STORE_UNAVAILABLE Reason = 5
 	// FAILED_PRECONDITION: the store can't hold this one task: it is damaged there, or
 	// larger than a record may be. As a failure: the store could not keep what became
-	// of a durable task.
+	// of a durable task. Also the retry of a gRPC call that came with an authorization.
 	Reason_STORE_REFUSED Reason = 6
 	// ALREADY_EXISTS: the task_id belongs to a task with other content. Choose another.
 	Reason_TASK_ID_CONFLICT Reason = 7
@@ -137,7 +137,7 @@ const (
 	// It may not make this call of AdminService, or change tasks of other principals.
 	Reason_MAY_NOT_ADMINISTER Reason = 48
 	// In an SDK's wait, and for a result by HTTP: the task has succeeded, but the principal may
-	// not see its result.
+	// not see its result. Also a redirect of an HTTP server that would take the caller's token to another site.
 	Reason_CONTENT_WITHHELD Reason = 201
 	// It may not report text peers.
 	Reason_MAY_NOT_REPORT Reason = 49

@@ -2750,7 +2750,7 @@ type Task struct {
 	LostAttempts int32 `protobuf:"varint,12,opt,name=lost_attempts,json=lostAttempts,proto3" json:"lost_attempts,omitempty"`
 	// The last 100, oldest first. Not in listings.
 	Attempts []*Attempt `protobuf:"bytes,13,rep,name=attempts,proto3" json:"attempts,omitempty"`
-	// Not in listings.
+	// Not in listings. It has `rpc:reparto-credentials` in place of `rpc:authorization`.
 	Metadata map[string]string `protobuf:"bytes,14,rep,name=metadata,proto3" json:"metadata,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// See TaskView. Not in listings.
 	Payload []byte `protobuf:"bytes,15,opt,name=payload,proto3" json:"payload,omitempty"`
@@ -5936,7 +5936,8 @@ type RetryTasksResponse struct {
 	// Further tasks that were queued again, because the matched ones or their dependents need them.
 	Dependencies int64 `protobuf:"varint,12,opt,name=dependencies,proto3" json:"dependencies,omitempty"`
 	// Tasks that were left out, apart from those in `ordered`: those with a dependency that
-	// this call can't retry, children that are not detached, and those that the caller may not submit.
+	// this call can't retry, children that are not detached, gRPC calls that came with an authorization,
+	// and those that the caller may not submit.
 	// RetryTask of each retries it, or says why it can't.
 	Refused int64 `protobuf:"varint,13,opt,name=refused,proto3" json:"refused,omitempty"`
 	// How many of `refused` were left out because they have clean-ups. These need RetryTaskRequest.from_name.

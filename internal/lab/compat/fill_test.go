@@ -16,6 +16,7 @@ import (
 
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/test/testkit"
+	"reparto/internal/wire/retentionmark"
 )
 
 const (
@@ -191,6 +192,9 @@ func (f *filler) addAttemptedTasks() {
 	f.run(f.plain("empty-result"), succeeded, &pb.TaskResult{})
 	f.run(f.plain("text-result"), succeeded, &pb.TaskResult{Result: []byte(`"Ada"`), ResultJsonString: true})
 	f.run(f.plain("large-result"), succeeded, &pb.TaskResult{Result: content("result", 200<<10)})
+	job := f.plain("failed-job")
+	job.FailedRetention, job.Metadata = durationpb.New(91*year), retentionmark.Marked(nil, 91*year)
+	f.run(job, failed, failure("out of paper", false))
 	f.run(f.detailed("failed"), failed, failure(strings.Repeat("é", 1500), false))
 
 	third, exhausted, backoff := f.plain("third-attempt"), f.plain("exhausted"), f.plain("backoff")

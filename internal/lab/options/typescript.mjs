@@ -42,7 +42,8 @@ function docOf(node) {
 /** @type {(node: Node) => boolean} */
 function isHidden(node) {
   const isPrivate = ts.isClassElement(node) && ts.getCombinedModifierFlags(node) & ts.ModifierFlags.Private;
-  return isPrivate || node.name?.getText().startsWith("#") || docOf(node).includes("@internal");
+  const isBehindOverloads = ts.isFunctionDeclaration(node) && checker.isImplementationOfOverload(node);
+  return isPrivate || isBehindOverloads || node.name?.getText().startsWith("#") || docOf(node).includes("@internal");
 }
 
 /**

@@ -79,7 +79,7 @@ export enum Reason {
   /**
    * FAILED_PRECONDITION: the store can't hold this one task: it is damaged there, or
    * larger than a record may be. As a failure: the store could not keep what became
-   * of a durable task.
+   * of a durable task. Also the retry of a gRPC call that came with an authorization.
    *
    * @generated from enum value: STORE_REFUSED = 6;
    */
@@ -332,7 +332,7 @@ export enum Reason {
 
   /**
    * In an SDK's wait, and for a result by HTTP: the task has succeeded, but the principal may
-   * not see its result.
+   * not see its result. Also a redirect of an HTTP server that would take the caller's token to another site.
    *
    * @generated from enum value: CONTENT_WITHHELD = 201;
    */

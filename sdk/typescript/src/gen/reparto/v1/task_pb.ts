@@ -1503,7 +1503,7 @@ export type Task = Message<"reparto.v1.Task"> & {
   attempts: Attempt[];
 
   /**
-   * Not in listings.
+   * Not in listings. It has `rpc:reparto-credentials` in place of `rpc:authorization`.
    *
    * @generated from field: map<string, string> metadata = 14;
    */
@@ -3351,7 +3351,8 @@ export type RetryTasksResponse = Message<"reparto.v1.RetryTasksResponse"> & {
 
   /**
    * Tasks that were left out, apart from those in `ordered`: those with a dependency that
-   * this call can't retry, children that are not detached, and those that the caller may not submit.
+   * this call can't retry, children that are not detached, gRPC calls that came with an authorization,
+   * and those that the caller may not submit.
    * RetryTask of each retries it, or says why it can't.
    *
    * @generated from field: int64 refused = 13;

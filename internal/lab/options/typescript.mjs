@@ -89,6 +89,11 @@ function partsOf(node) {
   return [node.type ?? node];
 }
 
+/** @type {(node: Node) => boolean} Says whether a part is a conditional type, which only constrains the options. */
+function isConstraint(node) {
+  return !!(checker.getTypeAtLocation(node).flags & ts.TypeFlags.Conditional);
+}
+
 /** @type {(node: Node) => string} */
 function code(node) {
   const text = node.getText().replace(/\s+/g, " ").replace(/(?<=<) | (?=>)/g, "");
@@ -100,7 +105,7 @@ function printSection(heading, nodes) {
   const owner = ownerOf(nodes[0]);
   const isType = ts.isInterfaceDeclaration(owner) || ts.isTypeAliasDeclaration(owner);
   const parts = nodes.flatMap(partsOf);
-  const bases = [...new Set(parts.filter((part) => !part.members).map(code))];
+  const bases = [...new Set(parts.filter((part) => !part.members && !isConstraint(part)).map(code))];
   const introduction = [isType && docOf(owner), bases.length && `It has the options of ${bases.join(" and ")}.`];
   const properties = parts.flatMap((part) => part.members ?? []).filter(ts.isPropertySignature);
   const items = [];

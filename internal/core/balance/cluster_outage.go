@@ -33,17 +33,8 @@ func (o *Outage) prolongs(now time.Time, e *entry) bool {
 	return restored || !p.lossNoticed.After(o.last)
 }
 
-// prolong makes the task e wait until o.until for its disconnected worker. It changes e.due only in memory, and leaves
-// the timestamp Due in the task's stored record as it is. A balancer that loads the record after a crash needs the old
-// Due to work out how long the attempt ran; see crash_lifetime.go.
-func (o *Outage) prolong(e *entry) {
-	e.due = o.until
-	o.core.setTimer(e)
-	worker := e.past()[e.awaitedAttempt-1].worker
-	if w := o.core.sessions.disconnected.byWorker[worker]; w != nil {
-		w.until = clock.Later(w.until, o.until)
-	}
-}
+// prolong makes the task e wait until o.until for its disconnected worker.
+func (o *Outage) prolong(e *entry) { o.core.awaitWorkerUntil(e, o.until) }
 
 // attemptEnd returns the time at which the running attempt of e times out. An attempt that runs at a peer (another
 // balancer) gets extra time after an outage of the store, because the outage may have held up its result. The handler

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"reparto/internal/core/balance/clock"
 	"reparto/internal/core/task"
 )
 
@@ -62,6 +63,30 @@ func (s *State) SawRunning(c Claim) bool {
 	}
 	past := e.findPast(c.Token, c.Attempt)
 	return past != nil && !past.lastHeard.IsZero() && !past.predates
+}
+
+// ExpectClaims makes the claimed tasks that wait for their worker do so at least until the given time. It is for a
+// worker that has come back, and can't register yet.
+func (s *State) ExpectClaims(claims []Claim, until time.Time) {
+	for _, c := range claims {
+		e := s.tasks.named(c.TaskID, c.Token)
+		isAwaited := e != nil && e.awaitedAttempt > 0 && e.past()[e.awaitedAttempt-1].token == c.Token
+		if isAwaited && e.due.Before(until) {
+			s.awaitWorkerUntil(e, until)
+		}
+	}
+}
+
+// awaitWorkerUntil sets how long e waits for its disconnected worker. It changes e.due only in memory, and leaves
+// the timestamp Due in the task's stored record as it is. A balancer that loads the record after a crash needs the old
+// Due to work out how long the attempt ran; see crash_lifetime.go.
+func (s *State) awaitWorkerUntil(e *entry, until time.Time) {
+	e.due = until
+	s.setTimer(e)
+	worker := e.past()[e.awaitedAttempt-1].worker
+	if w := s.sessions.disconnected.byWorker[worker]; w != nil {
+		w.until = clock.Later(w.until, until)
+	}
 }
 
 // Reconnects reports whether the session's worker keeps its assignments when the balancer

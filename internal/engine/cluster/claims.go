@@ -42,6 +42,9 @@ func (c *Cluster) AwaitClaimed(ctx context.Context, worker *dispatch.Registratio
 	if len(claims) == 0 || c.hasLoadedAll() || c.local.SawRunning(claims) {
 		return nil
 	}
+	// The worker's tasks that have already arrived must not be given up while it waits for the others.
+	c.local.ExpectClaims(claims)
+	defer c.local.ExpectClaims(claims)
 	window := c.local.Limits().ClaimWindow
 	ctx, cancel := context.WithTimeout(ctx, min(c.opt.AnswerLimit, window/4))
 	defer cancel()

@@ -167,6 +167,32 @@ func TestAwaitClaimed_JournalNeverLoads_RefusesOnlyForAClaimWindow(t *testing.T)
 	})
 }
 
+func TestAwaitClaimed_SecondJournalComesLate_TheTaskOfTheFirstContinues(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := memory.New()
+		other := startBalancer(t, s, Options{})
+		var holders []*balancer
+		var claims []dispatch.Claim
+		for _, id := range []string{"early", "late"} {
+			holder := startBalancer(t, s.Share(), Options{})
+			holder.enqueue(t, id)
+			a := <-holder.attach(t, "w").assigned
+			holders = append(holders, holder)
+			claims = append(claims, dispatch.Claim{TaskID: a.TaskID, Attempt: a.Attempt, Token: a.Token})
+		}
+		time.Sleep(3 * time.Second) // until each balancer has seen the others
+		holders[1].drainFor(t, 3*other.Limits().ClaimWindow)
+		holders[0].drainFor(t, 0)
+
+		other.awaitClaimed(t, claims)
+
+		r, err := other.store.Get(t.Context(), "early")
+		if err != nil || r.State != task.Running {
+			t.Errorf("the task is %+v, %v; want that it still waits for its worker", r, err)
+		}
+	})
+}
+
 func TestAwaitClaimed_AmongManyOtherClaims_AdoptsBeforeTheNextBeat(t *testing.T) {
 	withClaim(t, func(t *testing.T, holder, other *balancer, claims []dispatch.Claim) {
 		for i := range 2 * claimPage {

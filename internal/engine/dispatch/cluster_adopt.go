@@ -241,6 +241,13 @@ func (d *Dispatcher) SawRunning(claims []Claim) bool {
 	return slices.ContainsFunc(claims, d.state.SawRunning)
 }
 
+// ExpectClaims begins the claim window of these tasks anew, since their worker waits to register.
+func (d *Dispatcher) ExpectClaims(claims []Claim) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.state.ExpectClaims(claims, d.now().Add(d.opt.ClaimWindow))
+}
+
 // Watch calls w.Done when the tasks have finished. Their numbers are 0. It returns the
 // IDs of tasks that this balancer does not hold, for which it does nothing.
 func (d *Dispatcher) Watch(w Waiter, ids []string) (absent []string) {

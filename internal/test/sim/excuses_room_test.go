@@ -46,8 +46,9 @@ func (a *attempt) wasRefused() bool {
 	return slices.ContainsFunc(a.story.childRefusals, func(r childRefusal) bool { return r.attempt == a.number })
 }
 
-// lackOfRoom returns why a balancer refused to start a child of workflow s in the given period: "quota" or "memory". A
-// refusal counts only if enough tasks existed to reach that limit. Without such a refusal, lackOfRoom returns "".
+// lackOfRoom returns why a balancer refused to start a child of workflow s in the given period: "quota", "memory" or
+// "limit on jobs". A refusal counts only if enough tasks existed to reach that limit. Without such a refusal, lackOfRoom
+// returns "".
 func (f *findings) lackOfRoom(s *story, within span) string {
 	for _, r := range s.childRefusals {
 		lately := span{r.at - startsWithin, r.at}
@@ -57,6 +58,8 @@ func (f *findings) lackOfRoom(s *story, within span) string {
 			return "quota"
 		case r.limit == f.plan.MaxMemory && slices.ContainsFunc(f.memoryMayBeFull(), lately.overlaps):
 			return "memory"
+		case r.limit == f.plan.MaxDurable && slices.ContainsFunc(f.jobsMayBeAtLimit(), lately.overlaps):
+			return "limit on jobs"
 		}
 	}
 	return ""
@@ -82,6 +85,15 @@ func (f *findings) quotaMayBeFull(owner string) spans {
 		}
 	}
 	return open.atLeast(f.plan.Quota)
+}
+
+// jobsMayBeAtLimit returns the periods in which the cluster had as many unfinished tasks as one balancer accepts.
+func (f *findings) jobsMayBeAtLimit() spans {
+	if f.plan.MaxDurable == 0 {
+		return nil
+	}
+	open := f.history.whenStored(func(_ *storedTask, v *version) bool { return v.unfinished() })
+	return open.atLeast(f.plan.MaxDurable)
 }
 
 // memoryMayBeFull returns the periods in which the cluster had enough unfinished tasks to fill one balancer's memory.

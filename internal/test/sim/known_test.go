@@ -86,7 +86,9 @@ func expiredBeforeOutage(f *findings, o finding) bool {
 }
 
 // waitsInOverflow: while few keys are ready, the searches of all priorities read at once, and no key waits for a read.
+// A task that a signal has recalled from the overflow returns to its queue only after its next write.
 func waitsInOverflow(f *findings, o finding) bool {
+	o.during.from -= f.plan.StoreLatency
 	return o.overlaps(f, func(t *storedTask, v *version) bool { return v.overflow && t.id == o.stories[0].id })
 }
 

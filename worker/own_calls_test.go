@@ -82,6 +82,14 @@ func TestOwnCalls_AllSlotsWait_WarnsOnceAfterTenSeconds(t *testing.T) {
 			}
 			return echo.Wait(ctx, c, id)
 		},
+		"Wait of a definition with a result": func(ctx context.Context) error {
+			echo, c := typed.DefineJobWithResult[int, int]("echo"), client.FromContext(ctx)
+			id, err := echo.Enqueue(ctx, c, 1)
+			if err != nil {
+				return err
+			}
+			return errorOf(echo.Wait(ctx, c, id))
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withRuns(t, 2, call, func(s *ownCallsSite) {

@@ -321,3 +321,18 @@ func TestSetFile_EntryForAPausedSchedule_KeepsThePause(t *testing.T) {
 		}
 	})
 }
+
+func TestSetFile_SameLimitForAPausedSchedule_KeepsItsCount(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := start(t, dispatch.Options{}, Options{})
+		d := schedule.Definition{Limited: true, RunsLeft: 3}
+		n.put(d)
+		ran := n.pass(2 * time.Minute)
+		n.put(schedule.Definition{Limited: true, RunsLeft: 3, Paused: true})
+		must(0, n.SetFile([]schedule.Definition{complete(d)}))
+		n.pass(time.Minute)
+		if s := n.get(); len(ran) != 2 || !s.Paused || s.RunsLeft != 1 {
+			t.Errorf("got %+v, which ran %v; want it paused with one run left", s, ran)
+		}
+	})
+}

@@ -122,6 +122,21 @@ test("a bigint that arrives as one gets no warning", async () => {
   expect(await warningsOf(() => ({ user: LARGE }))).toEqual([]);
 });
 
+test("a bigint in a job's result warns only without a schema", async () => {
+  const checked = defineJob<null, unknown>("f", { output: Id });
+  const unchecked = defineJob<null, unknown>("f", { output: true });
+  for (const [job, warnings] of [
+    [checked, 0],
+    [unchecked, 1],
+  ] as const) {
+    const warn = vi.fn();
+    await using client = new FakeClient();
+    client.serve(new Worker({ logger: { ...logger, warn } }).task(job, () => 7n));
+    await client.run(job, null);
+    expect(warn).toHaveBeenCalledTimes(warnings);
+  }
+});
+
 test("the manual's schema makes each bigint again", async () => {
   const same = defineFunction("same", { input: Id, output: Id });
   await using client = new FakeClient().serve(new Worker({ logger }).task(same, (task) => task.json()));

@@ -182,6 +182,14 @@ def test_project_that_has_chosen_shared_functions_gets_no_note(shop):
     assert 'set "function_per_task" to True' in shop.shell(LIMIT)
 
 
+def test_check_notes_a_shared_function_only_at_the_backend_of_its_task(shop):
+    shop.append("settings.py", "TASKS['other'] = dict(ENTRY, OPTIONS=CHOICES | {'namespace': 'b'})")
+    shop.append("shop/billing.py", INVOICE.format("backend='other'"))
+    shop.append("shop/tasks/bills.py", "import shop.billing")
+    report = shop.run("manage.py", "check")
+    assert re.findall(r"TASKS\['(\w+)'\]: \(reparto.W007\)", report) == ["other"], report
+
+
 SEEN = """
 import builtins, sys
 from django.tasks import task

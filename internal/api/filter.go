@@ -118,6 +118,9 @@ func filterFromWire(f *pb.TaskFilter) (q task.Query, err error) {
 			err = task.CheckID(id)
 		}
 	}
+	if err := checkAuthorizationFilter(q.Metadata); err != nil {
+		return q, err
+	}
 	for _, err := range []error{
 		err, task.CheckText("owner", q.Owner, maxOwner), task.CheckText("reason", q.Reason, task.MaxFailureReason),
 		task.CheckMetadata("metadata", q.Metadata), task.CheckKey(q.Key), task.CheckText("error_type", q.ErrorType, task.MaxErrorType),
@@ -126,9 +129,6 @@ func filterFromWire(f *pb.TaskFilter) (q task.Query, err error) {
 		if err != nil {
 			return q, Invalid("filter", err.Error())
 		}
-	}
-	if err := checkAuthorizationFilter(q.Metadata); err != nil {
-		return q, err
 	}
 	if f.GetIgnoreCase() {
 		ignoreCase(&q)

@@ -44,7 +44,7 @@ func checkContentFilter(who *admission.Caller, f *pb.TaskFilter) error {
 // checkAuthorizationFilter refuses a filter whose matches would confirm a guess of an authorization.
 func checkAuthorizationFilter(metadata map[string]string) error {
 	for key := range metadata {
-		if task.IsAuthorizationKey(key) {
+		if task.IsAuthorizationKey(key) || key == task.WithheldKey {
 			return Invalid("filter", "searches "+task.AuthorizationKey+", which is never shown; select by another key")
 		}
 	}

@@ -32,7 +32,7 @@ func viewOf(view pb.TaskView, blobs bool) (pb.TaskView, error) {
 func viewed(ctx context.Context, r *task.Record, view pb.TaskView) *pb.Task {
 	t := recordToWire(r)
 	if c := r.OnFinish(); c != nil {
-		t.OnFinish.Metadata = c.Metadata
+		t.OnFinish.Metadata = task.WithoutAuthorization(c.Metadata)
 	}
 	if !hasPayload(view, t, 0) {
 		t.Payload = nil

@@ -135,9 +135,11 @@ func TestStoredCall_WithAuthorization_HidesItAndErasesItWithTheOutcome(t *testin
 		wantStatus(t, k.call(k.a, "c", time.Second, callersKey, callersKey+"-2"), codes.DeadlineExceeded, "")
 		k.wantStored("c", task.Queued, true)
 		k.wantHidden("c")
-		filter := &pb.TaskFilter{Metadata: map[string]string{task.AuthorizationKey: callersKey}}
-		_, err := k.tasks.ListTasks(t.Context(), &pb.ListTasksRequest{Filter: filter})
-		wantStatus(t, err, codes.InvalidArgument, "never shown")
+		for _, key := range []string{task.AuthorizationKey, task.WithheldKey} {
+			filter := &pb.TaskFilter{Metadata: map[string]string{key: callersKey}}
+			_, err := k.tasks.ListTasks(t.Context(), &pb.ListTasksRequest{Filter: filter})
+			wantStatus(t, err, codes.InvalidArgument, "never shown")
+		}
 
 		k.open()
 
@@ -194,6 +196,7 @@ func TestRetryTasks_CallsAndJobsOfAMethod_LeavesOutOnlyCallsWithAuthorization(t 
 		job := &pb.EnqueueTask{
 			TaskId: "job", Function: chargeMethod, MaxAttempts: 1,
 			Metadata: map[string]string{"rpc:region": "eu", task.AuthorizationKey: callersKey},
+			OnFinish: &pb.Callback{Function: "audit", Metadata: map[string]string{task.AuthorizationKey: callersKey}},
 		}
 		if _, err := k.tasks.Enqueue(t.Context(), &pb.EnqueueRequest{Tasks: []*pb.EnqueueTask{job}}); err != nil {
 			t.Fatal(err)

@@ -66,3 +66,25 @@ func TestRecount_SeriesOfPuts_RefillsOnlyAChangedOrRenewedSchedule(t *testing.T)
 		})
 	}
 }
+
+func TestRecount_OtherSpellingOfTheTimes_KeepsTheCount(t *testing.T) {
+	daily := Timing{Cron: []string{"0 9 * * *", "0 18 * * *"}}
+	for name, c := range map[string]struct {
+		first, second Timing
+		want          int64
+	}{
+		"the default zone":     {daily, Timing{Cron: daily.Cron, Zone: "UTC"}, 1},
+		"order and digits":     {daily, Timing{Cron: []string{"0 18  * * *", "00 09 * * *"}}, 1},
+		"an interval's zone":   {Timing{Every: time.Hour}, Timing{Every: time.Hour, Zone: "Europe/Madrid"}, 1},
+		"another zone":         {daily, Timing{Cron: daily.Cron, Zone: "Europe/Madrid"}, 3},
+		"one expression less":  {daily, Timing{Cron: daily.Cron[:1]}, 3},
+		"a further expression": {Timing{Every: time.Hour}, Timing{Every: time.Hour, Cron: daily.Cron}, 3},
+	} {
+		s, d := &Schedule{}, Definition{ID: "s", Timing: c.first, Limited: true, RunsLeft: 3}
+		must(s, s.Put(midnight, s.Recount(d, false), time.LoadLocation))
+		s.RunsLeft, d.Timing = 1, c.second
+		if got := s.Recount(d, false).RunsLeft; got != c.want {
+			t.Errorf("%s: %d runs are left, want %d", name, got, c.want)
+		}
+	}
+}

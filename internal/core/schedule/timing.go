@@ -1,11 +1,12 @@
 package schedule
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/binary"
 	"fmt"
+	"maps"
 	"regexp"
-	"slices"
 	"time"
 
 	"reparto/internal/core/cron"
@@ -164,9 +165,22 @@ func (t *Ticks) due(id string, tick time.Time) time.Time {
 	return tick.Add(time.Duration(binary.BigEndian.Uint64(hash[:]) % uint64(most)))
 }
 
-// sameTicks reports whether two timings differ at most in their jitter.
+// sameTicks reports whether two timings differ at most in their jitter and their spelling.
 func (t Timing) sameTicks(o Timing) bool {
-	return slices.Equal(t.Cron, o.Cron) && t.Every == o.Every && t.Offset == o.Offset && t.Zone == o.Zone && t.Start.Equal(o.Start) && t.End.Equal(o.End)
+	sameInterval := t.Every == o.Every && t.Offset == o.Offset
+	sameSpan := t.Start.Equal(o.Start) && t.End.Equal(o.End)
+	sameZone := len(t.Cron) == 0 || cmp.Or(t.Zone, "UTC") == cmp.Or(o.Zone, "UTC") // an interval has no zone
+	return sameInterval && sameSpan && sameZone && maps.Equal(expressionsOf(t.Cron), expressionsOf(o.Cron))
+}
+
+// expressionsOf returns the set of these expressions. An invalid one becomes the zero Expression.
+func expressionsOf(texts []string) map[cron.Expression]bool {
+	all := map[cron.Expression]bool{}
+	for _, text := range texts {
+		e, _ := cron.Parse(text)
+		all[e] = true
+	}
+	return all
 }
 
 func later(a, b time.Time) time.Time {

@@ -390,10 +390,12 @@ async def test_listing_refuses_a_missing_tenant(client, tenant, missing):
     assert [task.key async for task in client.list(state=None, function=None)] == ["acme"]
 
 
-async def test_empty_id_is_refused(client):
+async def test_empty_id_and_delay_are_refused(client):
     for call in client.enqueue, client.submit:
         with pytest.raises(ValueError, match="the id is empty"):
             await call("absent", "", id="")
+    with pytest.raises(ValueError, match="the delay is empty"):
+        await client.enqueue("absent", "", delay="")
 
 
 async def test_failure_reasons_are_grouped(client):

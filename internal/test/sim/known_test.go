@@ -46,9 +46,11 @@ func besideForgottenKey(f *findings, o finding) bool {
 	}
 	other, empty := o.line, spans{o.during}
 	other.key = o.share.otherKey
+	// A task that the store has lost in a setback has no later version, and would fill the queue for ever.
+	isQueued := func(v *version) bool { return v.state == task.Queued && !v.cold && !v.setBack }
 	for _, t := range f.history.storedInOrder {
 		if t.line == other {
-			empty = empty.without(t.mayBe(func(v *version) bool { return v.state == task.Queued && !v.cold }))
+			empty = empty.without(t.mayBe(isQueued))
 		}
 	}
 	return len(empty) >= o.share.theirs-o.share.own-spareTurns

@@ -41,7 +41,8 @@ func (f *findings) checkRetryWaits(s *story, a *attempt) {
 		hasEnded := slices.ContainsFunc(f.history.versionsOf(s.id), func(v *version) bool {
 			return !v.unfinished() && v.overlaps(meanwhile)
 		})
-		if f.judges(retryWaits, hasEnded || f.mayBeGivenUp(a) <= later.from) {
+		isForgotten := f.history.crossesSetback(meanwhile) // the store may have lost the assignment
+		if f.judges(retryWaits, hasEnded || isForgotten || f.mayBeGivenUp(a) <= later.from) {
 			f.report(noOverlap, []*story{s}, "attempt %d starts while the handler of attempt %d runs", later.number, a.number)
 		}
 		return

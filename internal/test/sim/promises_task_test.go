@@ -138,9 +138,9 @@ func (f *findings) checkCallback(s *story) {
 			callbacks++
 		}
 	}
-	// The ID of a callback begins with that of its task, so a bulk action selects it too.
+	// The ID of a callback begins with that of its task, so a bulk action selects it too, even that of a clean-up.
 	outcomes := 1 + len(f.history.revivals(s))
-	if callbacks > outcomes || callbacks == 0 && !f.history.may([]actionKind{cancelAll}, s, always) {
+	if callbacks > outcomes || callbacks == 0 && !f.history.may([]actionKind{cancelAll}, s.root(), always) {
 		f.report(oneOutcome, []*story{s}, "the outcome %s has %d callbacks", v.State, callbacks)
 	}
 }

@@ -46,7 +46,9 @@ func callByHTTP(ctx context.Context, b *linked, key string) error {
 }
 
 func callAsService(ctx context.Context, b *linked, key string) error {
-	ctx = metadata.AppendToOutgoingContext(ctx, "reparto-task-id", key)
+	if key != "" {
+		ctx = metadata.AppendToOutgoingContext(ctx, "reparto-task-id", key)
+	}
 	return b.conn.Invoke(ctx, chargeMethod, &emptypb.Empty{}, &emptypb.Empty{})
 }
 

@@ -12,12 +12,12 @@ import (
 // SQL creates the schema reparto_outbox, or upgrades any earlier version. A later version is a
 // further file that does so too; sdk/python/generate copies the newest.
 //
-//go:embed schema/7.sql
+//go:embed schema/8.sql
 var SQL string
 
 const (
 	// SchemaVersion is what reparto_outbox.schema_version() returns after SQL.
-	SchemaVersion = 7
+	SchemaVersion = 8
 	// rowVersion is what reparto_outbox.version() returns. Raising it stops all released relays.
 	rowVersion = 1
 )

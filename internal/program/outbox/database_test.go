@@ -47,7 +47,7 @@ func TestInstall_FirstVersion_IsUpgradedWithRowsAndGrants(t *testing.T) {
 	s.exec("BEGIN") // the upgrade does not wait for it
 	s.enqueue("f", `{"task_id":"old"}`)
 	command(t, cli.OK, "may not upgrade", "install", strings.Replace(s.url, "reparto@", app+"@", 1))
-	command(t, cli.OK, "from version 1 to 7", "install", s.url)
+	command(t, cli.OK, "from version 1 to 8", "install", s.url)
 	s.exec("COMMIT")
 	s.enqueue("f", `{"task_id":7,"delay":"1d"}`)
 	s.exec("RESET ROLE")

@@ -36,7 +36,7 @@ func TestEnqueue_TypedDuration_IsReadAsMeantAfterAnUpgrade(t *testing.T) {
 		must(0, s.db.QueryRow(t.Context(), query, text).Scan(&seconds))(t)
 		return time.Duration(seconds * float64(time.Second))
 	}
-	command(t, cli.OK, "from version 3 to 7", "install", s.url)
+	command(t, cli.OK, "from version 3 to 8", "install", s.url)
 	s.leaves("old")
 	for text, want := range typedDurations {
 		if got := read(text); got != want {

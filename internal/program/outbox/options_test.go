@@ -19,6 +19,7 @@ import (
 // enqueue skips its slow, full validation if the options pass a quick check against patterns. The edge cases test that
 // this shortcut never changes the result.
 func optionValues() map[string][]string {
+	const mark = `"reparto-default-failed-retention":`
 	durations := []string{`"60s"`, `"0s"`, `"01s"`, `"0.5s"`, `"999999999s"`, `"99999999999s"`, `"1m"`, `60`, `"1s\"\"1s"`}
 	backoff := func(rest string) string { return `{"initial":"1s","maximum":"3600s"` + rest + `}` }
 	return map[string][]string{
@@ -31,7 +32,8 @@ func optionValues() map[string][]string {
 		},
 		"delay": durations, "attempt_timeout": durations, "time_to_live": durations,
 		"retention": durations, "failed_retention": durations,
-		"key": {`"acme"`, `7`, `"\t"`}, "unique": {`"u"`, `7`}, "metadata": {`{"a":"b"}`, `{"a":1}`, `{"":"b"}`},
+		"key": {`"acme"`, `7`, `"\t"`}, "unique": {`"u"`, `7`},
+		"metadata":  {`{` + mark + `"604800"}`, `{` + mark + `7}`, `{` + mark + `"1","":"b"}`, `{"a":"b"}`, `{"a":1}`, `{"":"b"}`},
 		"on_finish": {`{"function":"g"}`, `"g"`, `"_g"`},
 	}
 }

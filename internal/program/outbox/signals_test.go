@@ -153,7 +153,7 @@ func TestSignals_OutboxOfAnEarlierRelease_AreRefusedUntilItsUpgrade(t *testing.T
 	s.enqueue("f", `{"task_id":"a"}`)
 	s.leaves("")
 
-	command(t, cli.OK, "from version 3 to 7", "install", s.url)
+	command(t, cli.OK, "from version 3 to 8", "install", s.url)
 	s.exec("SET ROLE " + role + "_app")
 	s.exec(client.OutboxSQL, row.Args()...)
 	s.send("a", "second")

@@ -1,4 +1,4 @@
--- Installs version 7 of the outbox of Reparto, or upgrades an earlier one with its rows and grants.
+-- Installs version 8 of the outbox of Reparto, or upgrades an earlier one with its rows and grants.
 -- Running it again changes nothing. It is one statement, without any character that a driver could
 -- take for a placeholder or an escape.
 DO $install$
@@ -12,7 +12,7 @@ DECLARE
 BEGIN
 PERFORM pg_advisory_xact_lock(1919971956, 1868722040);
 IF to_regprocedure('reparto_outbox.schema_version()') IS NOT NULL THEN
-	IF reparto_outbox.schema_version() > 7 THEN RETURN; END IF;
+	IF reparto_outbox.schema_version() > 8 THEN RETURN; END IF;
 END IF;
 
 -- With IF NOT EXISTS alone, an upgrade would need the right to create schemas, and would lock the table.
@@ -62,7 +62,7 @@ END IF;
 
 -- version is that of the rows, which a relay must know. schema_version is that of this statement.
 CREATE OR REPLACE FUNCTION reparto_outbox.version() RETURNS integer LANGUAGE sql AS 'SELECT 1';
-CREATE OR REPLACE FUNCTION reparto_outbox.schema_version() RETURNS integer LANGUAGE sql AS 'SELECT 7';
+CREATE OR REPLACE FUNCTION reparto_outbox.schema_version() RETURNS integer LANGUAGE sql AS 'SELECT 8';
 
 -- Returns the seconds of a duration such as 1h30m, or of an interval in any IntervalStyle. NULL if it is neither.
 CREATE OR REPLACE FUNCTION reparto_outbox.seconds(given text) RETURNS numeric
@@ -292,7 +292,9 @@ BEGIN
 			~ '^$|^[{]("jitter": 0[.][0-9]+, |)"initial": "[1-9][0-9]{0,3}s", "maximum": "[1-9][0-9]{0,3}s"(, "multiplier": [1-9]([.][0-9]+|)|)[}]$'
 	THEN
 		id := options ->> 'task_id';
-		IF coalesce(options -> 'key', options -> 'unique', options -> 'metadata', options -> 'on_finish') IS NOT NULL THEN
+		IF coalesce(options -> 'key', options -> 'unique', options -> 'on_finish') IS NOT NULL
+			OR concat(options -> 'metadata') !~ '^$|^[{]"reparto-default-failed-retention": "[0-9]{1,10}"[}]$'
+		THEN
 			options := (options - '{key, unique, metadata, on_finish}'::text[]) || reparto_outbox.normal_object('',
 				jsonb_build_object('key', options -> 'key', 'unique', options -> 'unique',
 					'metadata', options -> 'metadata', 'on_finish', options -> 'on_finish'),

@@ -115,7 +115,7 @@ def test_outbox_can_be_switched_on_later(shop, database):
     assert "0001_outbox... OK" in shop.run("manage.py", "migrate")
     with psycopg.connect(database) as db:
         version = db.execute("SELECT reparto_outbox.schema_version()").fetchone()
-        assert version == (7,), "a new version needs a file in reparto/django/migrations"
+        assert version == (8,), "a new version needs a file in reparto/django/migrations"
     ids = shop.shell("from shop import tests; print(tests.before_relay())")
     shop.relay(database)
     shop.start(*WORKER)

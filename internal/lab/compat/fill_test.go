@@ -6,6 +6,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -186,15 +187,25 @@ func (f *filler) addWaitingTasks() {
 	f.await(f.add(shop, late).TaskId, expired)
 }
 
+// addJobWithDefaultRetention stores task.Durable.FailedRetentionIsMinimum. A balancer before 0.14.0 would take the
+// mark for the job's own metadata.
+func (f *filler) addJobWithDefaultRetention() {
+	info := must(f.admin().GetServerInfo(f.as(operator), &pb.GetServerInfoRequest{}))(f.t)
+	if !slices.Contains(info.GetFeatures(), "0.14") {
+		return
+	}
+	job := f.plain("failed-job")
+	job.FailedRetention, job.Metadata = durationpb.New(91*year), retentionmark.Marked(nil, 91*year)
+	f.run(job, failed, failure("out of paper", false))
+}
+
 func (f *filler) addAttemptedTasks() {
 	soon := &pb.Backoff{Initial: durationpb.New(time.Millisecond)}
 	f.run(f.detailed("succeeded"), succeeded, &pb.TaskResult{Result: content("result", 20)})
 	f.run(f.plain("empty-result"), succeeded, &pb.TaskResult{})
 	f.run(f.plain("text-result"), succeeded, &pb.TaskResult{Result: []byte(`"Ada"`), ResultJsonString: true})
 	f.run(f.plain("large-result"), succeeded, &pb.TaskResult{Result: content("result", 200<<10)})
-	job := f.plain("failed-job")
-	job.FailedRetention, job.Metadata = durationpb.New(91*year), retentionmark.Marked(nil, 91*year)
-	f.run(job, failed, failure("out of paper", false))
+	f.addJobWithDefaultRetention()
 	f.run(f.detailed("failed"), failed, failure(strings.Repeat("é", 1500), false))
 
 	third, exhausted, backoff := f.plain("third-attempt"), f.plain("exhausted"), f.plain("backoff")

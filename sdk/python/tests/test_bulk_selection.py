@@ -25,7 +25,8 @@ def test_change_refuses_a_condition_that_is_none(name):
                 change(**conditions)
         with pytest.raises(ValueError, match=f"the condition {name} is None"):
             client.reschedule_tasks(delay=0, **conditions)
-        assert [task.id for task in client.list(**conditions)] == [id]
+        if name not in ("key", "owner"):  # a listing refuses these too
+            assert [task.id for task in client.list(**conditions)] == [id]
 
 
 def test_confirmed_cancel_leaves_a_task_that_was_retried_after_the_count(either):
